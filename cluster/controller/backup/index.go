@@ -18,14 +18,15 @@ import (
 )
 
 // originOf is the id of a backup in its repository.
-func originOf(b cluster.Backup) string { return cmp.Or(b.Origin, b.ID) }
+// OriginOf returns the id that a backup has in its repository.
+func OriginOf(b cluster.Backup) string { return cmp.Or(b.Origin, b.ID) }
 
 // index makes a repository's rows match its manifests. No backup of it is running.
 func (r *runner) index(ctx context.Context, repository cluster.Repository) error {
 	request, known := task.Maintain{List: true}, map[string]cluster.Backup{}
 	for b := range state.Backups.By(r.env.Store.Latest(), state.ByRepository, repository.ID) {
 		if stored(b) || b.State == cluster.CopyDeleting {
-			request.Known, known[originOf(b)] = append(request.Known, originOf(b)), b
+			request.Known, known[OriginOf(b)] = append(request.Known, OriginOf(b)), b
 		}
 	}
 	result, err := r.work(ctx, repository.ID, index, request)
@@ -56,13 +57,13 @@ func (r *runner) index(ctx context.Context, repository cluster.Repository) error
 		return err
 	}
 	return r.change(ctx, repository.ID, func(now *cluster.Repository) (happened cluster.Event) {
-		switch warnings := abridge(warnings); {
+		switch warnings := Abridge(warnings); {
 		case len(vanished) > 0 && !now.ReadOnly:
-			happened = event(*now, cluster.Error, "BackupsVanished", "no longer holds "+strings.Join(abridge(vanished), ", ")+".")
+			happened = Event(*now, cluster.Error, "BackupsVanished", "no longer holds "+strings.Join(Abridge(vanished), ", ")+".")
 		case len(warnings) > 0 && !slices.Equal(warnings, now.Warnings):
-			happened = event(*now, cluster.Warning, "BackupsUnreadable", "has backups that cannot be used; see `ciao show repository "+now.Name+"`.")
+			happened = Event(*now, cluster.Warning, "BackupsUnreadable", "has backups that cannot be used; see `ciao show repository "+now.Name+"`.")
 		}
-		if now.Warnings = abridge(warnings); now.State == cluster.CopyPending {
+		if now.Warnings = Abridge(warnings); now.State == cluster.CopyPending {
 			now.State = cluster.CopyReady
 		}
 		if now.Claimed.Equal(repository.Claimed) { // a take-over meanwhile needs a later listing
@@ -82,7 +83,7 @@ func (r *runner) yield(ctx context.Context, id string, manifests []task.Manifest
 			return cluster.Event{}
 		}
 		now.ReadOnly, now.Indexed = true, time.Time{}
-		return event(*now, cluster.Error, "RepositoryYielded", "was taken over by another cluster, so this one no longer backs up to it.")
+		return Event(*now, cluster.Error, "RepositoryYielded", "was taken over by another cluster, so this one no longer backs up to it.")
 	})
 }
 

@@ -81,7 +81,7 @@ func (m *model) play() {
 	m.check(m.repository().Run.Result == cluster.BackupSucceeded, "the last run: %+v", m.repository().Run)
 	m.storage.With(bucket, func(r *backuptest.Repository) {
 		for _, b := range m.backups() {
-			_, stored := r.Manifests[originOf(b)]
+			_, stored := r.Manifests[OriginOf(b)]
 			m.check(b.State == cluster.CopyReady && stored, "backup %s is %s, stored: %t", b.Name, b.State, stored)
 		}
 		m.check(len(r.Manifests) == len(m.backups()), "%d manifests, %d rows", len(r.Manifests), len(m.backups()))

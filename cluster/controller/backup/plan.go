@@ -30,8 +30,9 @@ const (
 
 	maxMissed = 10 // subjects that a run names
 
-	week          = 7 * day
-	weeklyPercent = 5
+	// Each Week, a repository is pruned, and WeeklyPercent of its data is verified.
+	Week          = 7 * day
+	WeeklyPercent = 5
 )
 
 // situation is all that the next step of a repository depends on.
@@ -83,7 +84,7 @@ func plan(s situation) step {
 	case r.State == cluster.CopyDeleting && len(s.backups) > 0:
 		return step{remove: s.limit(s.backups)}
 	case r.State == cluster.CopyDeleting:
-		return step{forget: true, event: event(r, cluster.Info, "RepositoryDeleted", "was deleted. Its backups stay at "+r.Address+".")}
+		return step{forget: true, event: Event(r, cluster.Info, "RepositoryDeleted", "was deleted. Its backups stay at "+r.Address+".")}
 	case s.unsettled && !r.Indexed.IsZero():
 		r.Indexed = time.Time{} // the repository may have changed since the store was saved
 		return step{repository: &r}
@@ -139,10 +140,10 @@ func (s situation) maintenance() (next step) {
 		last   time.Time
 		every  time.Duration
 	}{
-		{verifySome, writable, cmp.Or(r.Verified, r.Created), week},
+		{verifySome, writable, cmp.Or(r.Verified, r.Created), Week},
 		{forget, writable && deleting, time.Time{}, 0},
 		{index, true, r.Indexed, relist},
-		{prune, writable && r.Damage == "", cmp.Or(r.Pruned, r.Created), week},
+		{prune, writable && r.Damage == "", cmp.Or(r.Pruned, r.Created), Week},
 	} {
 		switch due := latest(s.after(c.last, c.every), s.after(r.Retry.Add(-retryChore), retryChore)); {
 		case !c.wanted:
@@ -252,24 +253,25 @@ func (s situation) finish(r cluster.Repository, missed []string) step {
 		if run.Result = cluster.BackupSucceeded; len(run.Only) == 0 {
 			r.Succeeded = run.Started
 		}
-		return step{repository: &r, event: event(r, cluster.Info, "BackupSucceeded", fmt.Sprintf("has finished run %d; backups made: %d.", run.Number, run.Done))}
+		return step{repository: &r, event: Event(r, cluster.Info, "BackupSucceeded", fmt.Sprintf("has finished run %d; backups made: %d.", run.Number, run.Done))}
 	}
 	if run.Result = cluster.BackupPartial; run.Done == 0 {
 		run.Result = cluster.BackupFailed
 	}
 	slices.Sort(missed)
-	run.Missed = abridge(missed)
+	run.Missed = Abridge(missed)
 	var names []string // reasons may quote a hook's output, which viewers of events must not see
 	for _, line := range run.Missed {
 		name, _, _ := strings.Cut(line, ": ")
 		names = append(names, name)
 	}
 	message := fmt.Sprintf("missed %s in run %d; `ciao show repository %s` says why.", strings.Join(names, ", "), run.Number, r.Name)
-	return step{repository: &r, event: event(r, cluster.Error, "BackupIncomplete", message)}
+	return step{repository: &r, event: Event(r, cluster.Error, "BackupIncomplete", message)}
 }
 
 // abridge keeps the first lines, and counts the others.
-func abridge(lines []string) []string {
+// Abridge keeps the first lines, and counts the others.
+func Abridge(lines []string) []string {
 	if len(lines) <= maxMissed {
 		return lines
 	}

@@ -100,7 +100,7 @@ func (m *Manager) Create(ctx context.Context, r cluster.Repository, settings Set
 	}
 	// A caller that has left must not leave an initialized repository without its row.
 	return r, m.update(context.WithoutCancel(ctx), func(tx store.Tx) error {
-		return cmp.Or(add(tx), ClaimAddress(tx, r), state.PutEvent(tx, event(r, cluster.Info, "RepositoryCreated", "was "+what+".")))
+		return cmp.Or(add(tx), ClaimAddress(tx, r), state.PutEvent(tx, Event(r, cluster.Info, "RepositoryCreated", "was "+what+".")))
 	})
 }
 
@@ -127,13 +127,13 @@ func (m *Manager) Update(ctx context.Context, scope, ref string, settings Settin
 		if err := settings.ApplyTo(&r, time.Now().UTC()); err != nil {
 			return err
 		}
-		what := event(r, cluster.Info, "RepositoryUpdated", "was updated.")
+		what := Event(r, cluster.Info, "RepositoryUpdated", "was updated.")
 		if takeOver && r.ReadOnly {
 			TakeOver(&r)
 			if err := cmp.Or(CheckSettled(tx), ClaimAddress(tx, r)); err != nil {
 				return err
 			}
-			what = event(r, cluster.Info, "RepositoryTakenOver", "was taken over.")
+			what = Event(r, cluster.Info, "RepositoryTakenOver", "was taken over.")
 		}
 		return cmp.Or(state.Repositories.Update(tx, r), state.PutEvent(tx, what))
 	})
@@ -282,6 +282,7 @@ func describe(r cluster.Repository, tenant string) string {
 	return "repository " + r.Name
 }
 
-func event(r cluster.Repository, severity cluster.Severity, reason, what string) cluster.Event {
+// Event is an event whose message has a repository as its subject.
+func Event(r cluster.Repository, severity cluster.Severity, reason, what string) cluster.Event {
 	return cluster.Event{Severity: severity, Tenant: r.Tenant, Reason: reason, Message: "Repository " + r.Name + " " + what}
 }

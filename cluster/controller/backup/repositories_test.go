@@ -90,7 +90,7 @@ func TestAttachAndTakeOver(t *testing.T) {
 		second.expect(slices.Repeat([]string{"instance db: /image-data data"}, 3)...)
 		second.refused(second.request(), cluster.ErrConflict, "--take-over")
 		second.refused(second.deleteBackup(second.backups()[0].ID), cluster.ErrConflict, "--take-over")
-		second.pass(week + 30*time.Minute)
+		second.pass(Week + 30*time.Minute)
 		second.check(second.tasks(func(r task.Request) bool { return r.Backup != nil }) == 0 && second.Health().Overdue == 1, "it wrote, or is silent about not doing so")
 		second.check(first.stored() == 3 && len(second.backups()) == 3 && time.Since(second.backups()[0].Taken) < 5*time.Hour, "its list is not current")
 

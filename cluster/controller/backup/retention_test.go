@@ -80,7 +80,7 @@ func TestSeriesContinueByName(t *testing.T) {
 				w.remove(id)
 			}
 		}
-		w.pass(2 * week)
+		w.pass(2 * Week)
 		w.run()
 		// A policy without periods keeps the backups of deleted subjects.
 		w.expect(slices.Concat(slices.Repeat([]string{"instance db-1: /image-data", "volume data: data"}, 2), slices.Repeat([]string{"instance plain: /image-data"}, 4))...)
@@ -95,10 +95,10 @@ func TestDeletedSubjectStaysForTheLongestPeriod(t *testing.T) {
 		w.create(Settings{Schedule: new("@daily"), Keep: &cluster.Retention{Daily: 1, Weekly: 1}})
 		w.pass(day)
 		w.node("b", cluster.NodeMissing) // the period counts from the deletion, not from the last backup
-		w.pass(2 * week)
+		w.pass(2 * Week)
 		w.remove(attached.ID)
 		w.remove(detached.ID)
-		w.pass(week)
+		w.pass(Week)
 		w.expect("instance db: /image-data", "instance db: /image-data attached", "volume detached: detached")
 		w.pass(2 * day)
 		w.expect("instance db: /image-data")

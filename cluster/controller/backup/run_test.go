@@ -256,13 +256,13 @@ func TestWeeklyMaintenanceFindsDamage(t *testing.T) {
 		damage := func(text string) { w.storage.With(bucket, func(r *backuptest.Repository) { r.Damage = text }) }
 		w.volume("data", "a")
 		w.create(Settings{Schedule: new("@daily"), Keep: &cluster.Retention{Last: 2}})
-		w.pass(week + time.Hour)
+		w.pass(Week + time.Hour)
 		w.check(w.tasks(verifies(5)) == 1 && w.tasks(prunes) == 1 && w.stored() == 2, "%d prunes, %d stored", w.tasks(prunes), w.stored())
 		damage("pack 1234 is missing")
-		w.pass(week)
+		w.pass(Week)
 		w.check(len(w.events("RepositoryDamaged")) == 1 && w.Health().Damaged == 1, "the damage is silent")
 		damage("") // the next sample misses it
-		w.pass(week)
+		w.pass(Week)
 		w.check(w.repository().Damage != "" && w.tasks(prunes) == 1 && w.stored() == 9, "a damaged repository lost data: %d stored", w.stored())
 		require.NoError(w.t, w.use(Verify))
 		w.pass(day)
@@ -318,7 +318,7 @@ func TestUnsettledStoreIsLeftAlone(t *testing.T) {
 		w.write(func(tx store.Tx) error { return state.Unsettle(tx, "a") })
 		all := func(task.Request) bool { return true }
 		before := w.tasks(all)
-		w.pass(2 * week)
+		w.pass(2 * Week)
 		w.refused(w.deleteBackup(w.backups()[0].ID), cluster.ErrConflict, "store settle")
 		w.refused(w.use(Verify), cluster.ErrConflict, "store settle")
 		_, err := w.Create(w.t.Context(), cluster.Repository{Tenant: red, Name: "new", Address: bucket + "2"}, access(Settings{}))

@@ -123,7 +123,7 @@ func record(tx store.Tx, b cluster.Backup, started time.Time, result task.Result
 		b.State, b.Reason = cluster.CopyFailed, sentence(failure)
 	default:
 		b.State, b.Parts, b.Manifest, b.Stored, b.Taken = cluster.CopyReady, result.Parts, result.Manifest, result.Stored, result.Taken.UTC()
-		b.Warnings = abridge(slices.Concat(b.Warnings, result.Warnings))
+		b.Warnings = Abridge(slices.Concat(b.Warnings, result.Warnings))
 	}
 	return state.Backups.Put(tx, b)
 }
@@ -177,7 +177,7 @@ func (r *runner) maintain(ctx context.Context, id string) error {
 			result, failure = r.work(ctx, id, due, task.Maintain{Prune: true})
 		}
 	case verifySome:
-		result, failure = r.verify(ctx, id, due, weeklyPercent)
+		result, failure = r.verify(ctx, id, due, WeeklyPercent)
 	case verifyAll:
 		result, failure = r.verify(ctx, id, due, 100)
 	}
@@ -197,7 +197,7 @@ func recordChore(r *cluster.Repository, done chore, damage string, failure error
 	}
 	if failure != nil {
 		if r.Reason == "" {
-			happened = event(*r, cluster.Error, "RepositoryFailing", fmt.Sprintf("could not %s: %s", done, sentence(failure)))
+			happened = Event(*r, cluster.Error, "RepositoryFailing", fmt.Sprintf("could not %s: %s", done, sentence(failure)))
 		}
 		r.Reason, r.Retry = Failure(string(done), now, failure), now.Add(retryChore)
 		return happened
@@ -210,10 +210,10 @@ func recordChore(r *cluster.Repository, done chore, damage string, failure error
 		r.Verified, r.Damage = now, cmp.Or(damage, r.Damage) // a sample may miss known damage
 	case verifyAll:
 		r.Verified, r.VerifiedAll, r.Damage = now, now, damage
-		happened = event(*r, cluster.Info, "RepositoryVerified", "was verified, and all its data is intact.")
+		happened = Event(*r, cluster.Info, "RepositoryVerified", "was verified, and all its data is intact.")
 	}
 	if damage != "" {
-		return event(*r, cluster.Error, "RepositoryDamaged", "is damaged, so back up to a new one now: "+damage)
+		return Event(*r, cluster.Error, "RepositoryDamaged", "is damaged, so back up to a new one now: "+damage)
 	}
 	return happened
 }
@@ -266,7 +266,7 @@ func (r *runner) forget(ctx context.Context, repository cluster.Repository) erro
 	var request task.Maintain
 	for b := range state.Backups.By(r.env.Store.Latest(), state.ByRepository, repository.ID) {
 		if b.State == cluster.CopyDeleting && len(rows) < maxForget {
-			rows, request.Forget = append(rows, b), append(request.Forget, originOf(b))
+			rows, request.Forget = append(rows, b), append(request.Forget, OriginOf(b))
 		}
 	}
 	if len(rows) == 0 {

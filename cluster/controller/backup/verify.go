@@ -53,7 +53,7 @@ func (r *runner) verify(ctx context.Context, id string, due chore, percent int) 
 	}
 	if len(lost) > 0 {
 		slices.Sort(lost)
-		result.Damage = state.Clip(strings.TrimPrefix(result.Damage+"; it has lost the backups "+strings.Join(abridge(lost), ", "), "; "))
+		result.Damage = state.Clip(strings.TrimPrefix(result.Damage+"; it has lost the backups "+strings.Join(Abridge(lost), ", "), "; "))
 		// The mark comes first, because the next verification will not report them again.
 		if err := r.change(ctx, id, func(now *cluster.Repository) (none cluster.Event) { now.Damage = result.Damage; return none }); err != nil {
 			return result, err

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
@@ -104,9 +105,9 @@ func Choose(ctx context.Context, repository Restic, prefix string) (restic.Snaps
 		err = fmt.Errorf("%w: it holds no backup of a whole cluster; name the address that was given to `ciao create repository --cluster`", cluster.ErrNotFound)
 	case prefix == "" && listing.Unreadable > 0:
 		err = fmt.Errorf("%w: %d of its backups cannot be read, which may be the latest; choose with --backup from %s",
-			cluster.ErrConflict, listing.Unreadable, strings.Join(abridge(names), ", "))
+			cluster.ErrConflict, listing.Unreadable, strings.Join(backup.Abridge(names), ", "))
 	case prefix != "" && len(chosen) != 1:
-		err = fmt.Errorf("%w: --backup %.64q is not one of its backups; choose from %s", cluster.ErrNotFound, prefix, strings.Join(abridge(names), ", "))
+		err = fmt.Errorf("%w: --backup %.64q is not one of its backups; choose from %s", cluster.ErrNotFound, prefix, strings.Join(backup.Abridge(names), ", "))
 	default:
 		return chosen[0], nil
 	}
@@ -147,7 +148,7 @@ func (m *Manager) manifestOf(view store.Reader, parent string) (Manifest, error)
 		need := func(id string) {
 			b, _ := recovery.LatestBackup(view, child.Tenant, id, parent)
 			if b.Repository == child.ID && !listed[b.ID] {
-				listed[b.ID], tenant.Backups = true, append(tenant.Backups, Backup{originOf(b), b.Name, b.Taken, b.Parts})
+				listed[b.ID], tenant.Backups = true, append(tenant.Backups, Backup{backup.OriginOf(b), b.Name, b.Taken, b.Parts})
 			}
 		}
 		for v := range state.Volumes.By(view, state.ByTenant, child.Tenant) {
@@ -159,7 +160,7 @@ func (m *Manager) manifestOf(view store.Reader, parent string) (Manifest, error)
 		for restore := range state.Restores.By(view, state.ByTenant, child.Tenant) { // it continues after a restore of the cluster
 			b, _ := state.Backups.Get(view, restore.Source.Backup)
 			if restore.Finished.IsZero() && b.Repository == child.ID && !listed[b.ID] {
-				listed[b.ID], tenant.Backups = true, append(tenant.Backups, Backup{originOf(b), b.Name, b.Taken, b.Parts})
+				listed[b.ID], tenant.Backups = true, append(tenant.Backups, Backup{backup.OriginOf(b), b.Name, b.Taken, b.Parts})
 			}
 		}
 		manifest.Tenants = append(manifest.Tenants, tenant)
@@ -194,7 +195,7 @@ func (m *Manager) save(ctx context.Context, db store.Store, r cluster.Repository
 			missed = append(missed, "image "+image.Name+": this controller does not have its content")
 		}
 	}
-	manifest.Missed = abridge(missed)
+	manifest.Missed = backup.Abridge(missed)
 	data, err := json.MarshalIndent(manifest, "", "  ")
 	if err == nil {
 		err = os.WriteFile(filepath.Join(directory, ManifestName), data, 0o600)

@@ -18,19 +18,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-const (
-	week          = 7 * 24 * time.Hour
-	weeklyPercent = 5
-	damaged       = task.Damaged
-)
+const damaged = task.Damaged
 
 // maintain follows a run that has saved its archive. Once a week it also verifies and prunes. What
 // fails is repeated after the next run.
 func (j *job) maintain(ctx context.Context, repository Restic) error {
 	var failure error
 	verified, pruned, damage := j.r.Verified, j.r.Pruned, j.r.Damage
-	if time.Since(cmp.Or(verified, j.r.Created)).Abs() >= week {
-		if failure = repository.Check(ctx, weeklyPercent); errors.Is(failure, restic.ErrDamaged) {
+	if time.Since(cmp.Or(verified, j.r.Created)).Abs() >= backup.Week {
+		if failure = repository.Check(ctx, backup.WeeklyPercent); errors.Is(failure, restic.ErrDamaged) {
 			failure, damage = nil, damaged
 		}
 		if failure == nil {
@@ -40,7 +36,7 @@ func (j *job) maintain(ctx context.Context, repository Restic) error {
 	if failure == nil && damage == "" { // otherwise an old archive may be the only intact one
 		failure = j.retain(ctx, repository)
 	}
-	if failure == nil && damage == "" && time.Since(cmp.Or(pruned, j.r.Created)).Abs() >= week {
+	if failure == nil && damage == "" && time.Since(cmp.Or(pruned, j.r.Created)).Abs() >= backup.Week {
 		if failure = repository.Prune(ctx); failure == nil {
 			pruned = time.Now().UTC()
 		}
@@ -58,10 +54,10 @@ func (j *job) maintain(ctx context.Context, repository Restic) error {
 func record(r *cluster.Repository, chore, damage string, failure error) (happened cluster.Event) {
 	if r.Progress, r.Reason = (cluster.CopyProgress{}), ""; failure != nil {
 		r.Reason = state.Clip(backup.Failure(chore, time.Now(), failure))
-		happened = event(*r, cluster.Error, "RepositoryFailing", strings.TrimPrefix(r.Reason, "it "))
+		happened = backup.Event(*r, cluster.Error, "RepositoryFailing", strings.TrimPrefix(r.Reason, "it "))
 	}
 	if damage != "" && damage != r.Damage {
-		happened = event(*r, cluster.Error, "RepositoryDamaged", "is damaged, so back up to a new one now: "+damage)
+		happened = backup.Event(*r, cluster.Error, "RepositoryDamaged", "is damaged, so back up to a new one now: "+damage)
 	}
 	r.Damage = damage
 	return happened
@@ -104,7 +100,7 @@ func (j *job) retain(ctx context.Context, repository Restic) error {
 			continue
 		}
 		for b := range state.Backups.By(view, state.ByRepository, child.ID) {
-			if (b.State == cluster.CopyReady || b.State == cluster.CopyLost) && !needed[originOf(b)] {
+			if (b.State == cluster.CopyReady || b.State == cluster.CopyLost) && !needed[backup.OriginOf(b)] {
 				if err := j.expire(ctx, b.ID); err != nil {
 					return err
 				}
@@ -135,8 +131,6 @@ func divide(r cluster.Repository, archives []restic.Snapshot, now time.Time) (ke
 	}
 	return kept, expired
 }
-
-func originOf(b cluster.Backup) string { return cmp.Or(b.Origin, b.ID) }
 
 // expire begins to delete a tenant's backup, unless it is being restored.
 func (j *job) expire(ctx context.Context, id string) error {
@@ -188,7 +182,7 @@ func (j *job) verify(ctx context.Context) error {
 		return err
 	}
 	return j.change(ctx, func(r *cluster.Repository) cluster.Event {
-		found := state.Clip(strings.Join(abridge(damage), "; "))
+		found := state.Clip(strings.Join(backup.Abridge(damage), "; "))
 		if r.Verifying = false; failure != nil {
 			return record(r, "verify its data", cmp.Or(found, r.Damage), failure)
 		}

@@ -121,7 +121,7 @@ func (m *Manager) Create(ctx context.Context, name, text string, settings backup
 		return r, fmt.Errorf("repository %s: %w", name, err)
 	}
 	return r, update(context.WithoutCancel(ctx), m.Store, func(tx store.Tx) error {
-		return cmp.Or(add(tx), state.PutEvent(tx, event(r, cluster.Info, "RepositoryCreated", "was created for the whole cluster.")))
+		return cmp.Or(add(tx), state.PutEvent(tx, backup.Event(r, cluster.Info, "RepositoryCreated", "was created for the whole cluster.")))
 	})
 }
 
@@ -183,10 +183,10 @@ func (m *Manager) Update(ctx context.Context, r cluster.Repository, settings bac
 		if sealed != nil {
 			r.Sealed = sealed
 		}
-		what := event(r, cluster.Info, "RepositoryUpdated", "was updated.")
+		what := backup.Event(r, cluster.Info, "RepositoryUpdated", "was updated.")
 		if takeOver {
 			backup.TakeOver(&r)
-			what, err = event(r, cluster.Info, "RepositoryTakenOver", "was taken over."), cmp.Or(backup.CheckSettled(tx), backup.ClaimAddress(tx, r))
+			what, err = backup.Event(r, cluster.Info, "RepositoryTakenOver", "was taken over."), cmp.Or(backup.CheckSettled(tx), backup.ClaimAddress(tx, r))
 		}
 		return cmp.Or(err, settings.ApplyTo(&r, time.Now().UTC()), state.Repositories.Update(tx, r), state.PutEvent(tx, what))
 	})
@@ -255,7 +255,7 @@ func remove(ctx context.Context, db store.Store, id string) error {
 		if err != nil {
 			return nil
 		}
-		return cmp.Or(state.Repositories.Remove(tx, r), state.PutEvent(tx, event(r, cluster.Info, "RepositoryDeleted", "was deleted. Its backups stay at "+r.Address+".")))
+		return cmp.Or(state.Repositories.Remove(tx, r), state.PutEvent(tx, backup.Event(r, cluster.Info, "RepositoryDeleted", "was deleted. Its backups stay at "+r.Address+".")))
 	})
 }
 
@@ -274,8 +274,4 @@ func change(ctx context.Context, db store.Store, id string, edit func(*cluster.R
 		happened := edit(&r)
 		return errors.Join(state.Repositories.Put(tx, r), state.PutEvent(tx, happened))
 	})
-}
-
-func event(r cluster.Repository, severity cluster.Severity, reason, what string) cluster.Event {
-	return cluster.Event{Severity: severity, Reason: reason, Message: "Repository " + r.Name + " " + what}
 }

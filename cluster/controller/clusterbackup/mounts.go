@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/restic/address"
 	"github.com/ciaocloud/ciao/cluster/data/task"
@@ -99,7 +100,7 @@ func (m *Manager) checkVisible(ctx context.Context, file string) error {
 	}
 	if slices.Sort(blind); len(blind) > 0 {
 		return fmt.Errorf("%w: %s is not the same directory on %s as on the controller's machine; mount it on all machines",
-			cluster.ErrConflict, filepath.Dir(file), strings.Join(abridge(blind), ", "))
+			cluster.ErrConflict, filepath.Dir(file), strings.Join(backup.Abridge(blind), ", "))
 	}
 	return nil
 }

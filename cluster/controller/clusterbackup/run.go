@@ -21,7 +21,6 @@ const (
 	// Timers follow the monotonic clock, and schedules the wall clock.
 	longestRest = time.Minute
 	noteEvery   = time.Second
-	maxListed   = 10
 )
 
 // Run is the loop. Each of the cluster's repositories does one thing at a time. A new leader
@@ -124,7 +123,7 @@ func (j *job) run(ctx context.Context) error {
 		if r.Progress = (cluster.CopyProgress{}); failure == nil {
 			r.Progress.Step = "removing old backups"
 		}
-		return finish(r, abridge(missed), failure == nil, time.Now().UTC())
+		return finish(r, backup.Abridge(missed), failure == nil, time.Now().UTC())
 	})
 	if err != nil || failure != nil {
 		return err
@@ -142,7 +141,7 @@ func (j *job) claim(ctx context.Context) (Restic, error) {
 	if err == nil && !j.r.ReadOnly && claimedLater(j.r, listing.Snapshots) {
 		err = j.change(ctx, func(r *cluster.Repository) cluster.Event {
 			r.ReadOnly = true
-			return event(*r, cluster.Error, "RepositoryYielded", "was taken over by another cluster, so this one no longer backs up to it.")
+			return backup.Event(*r, cluster.Error, "RepositoryYielded", "was taken over by another cluster, so this one no longer backs up to it.")
 		})
 	}
 	if err = cmp.Or(err, j.alignAll(ctx, j.env.Store, j.r.ID)); err == nil && j.r.ReadOnly {
@@ -161,13 +160,13 @@ func finish(r *cluster.Repository, missed []string, saved bool, now time.Time) c
 	switch {
 	case len(missed) == 0:
 		run.Result, r.Succeeded = cluster.BackupSucceeded, run.Started
-		return event(*r, cluster.Info, "BackupSucceeded", fmt.Sprintf("has finished run %d, of the whole cluster.", run.Number))
+		return backup.Event(*r, cluster.Info, "BackupSucceeded", fmt.Sprintf("has finished run %d, of the whole cluster.", run.Number))
 	case saved:
 		run.Result = cluster.BackupPartial
 	default:
 		run.Result = cluster.BackupFailed
 	}
-	return event(*r, cluster.Error, "BackupIncomplete", fmt.Sprintf("has not backed up the whole cluster in run %d; `ciao show repository %s` says why.", run.Number, r.Name))
+	return backup.Event(*r, cluster.Error, "BackupIncomplete", fmt.Sprintf("has not backed up the whole cluster in run %d; `ciao show repository %s` says why.", run.Number, r.Name))
 }
 
 // backUpTenants requests a run of each tenant's repository, waits for them, and returns what they
@@ -271,12 +270,4 @@ func (j *job) follow(ctx context.Context, since time.Time, look func(children []
 			late = true
 		}
 	}
-}
-
-// abridge keeps the first lines, and counts the others.
-func abridge(lines []string) []string {
-	if len(lines) <= maxListed {
-		return lines
-	}
-	return append(lines[:maxListed:maxListed], fmt.Sprintf("and %d more", len(lines)-maxListed))
 }
