@@ -242,3 +242,17 @@ func TestNoRunToADamagedRepositorySucceeds(t *testing.T) {
 		t.Errorf("got %+v", r.Run)
 	}
 }
+
+func TestNoArchiveExpiresWhileAKeptOneIsUnreadable(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(&cluster.Retention{Last: 2})
+		w.after(48 * time.Hour)
+		w.server.Lock()
+		stored := w.repositories[bucket]
+		stored.files[stored.archives[1].ID] = nil
+		w.server.Unlock()
+		if r := w.after(24 * time.Hour); r.Reason == "" || len(stored.archives) != 3 {
+			w.Errorf("%d archives are left, and the reason is %q", len(stored.archives), r.Reason)
+		}
+	})
+}
