@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 func (s *Server) registerCaller(to audiences) {
@@ -46,6 +46,6 @@ func (s *Server) memberships(ctx context.Context, roles map[string]cluster.Role)
 			found = append(found, api.Membership{Tenant: id, TenantName: tenant.Name, Role: role})
 		}
 	}
-	slices.SortFunc(found, func(a, b api.Membership) int { return cmp.Compare(a.TenantName, b.TenantName) })
+	sorting.Sort(found, func(a, b api.Membership) int { return cmp.Compare(a.TenantName, b.TenantName) })
 	return found, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -44,7 +45,7 @@ func (s *session) offer(run *cli.Context, n namer, given []string) {
 	if err != nil {
 		return
 	}
-	slices.SortFunc(names, nouns.ByName(func(name string) string { return name }))
+	sorting.Sort(names, nouns.ByName(func(name string) string { return name }))
 	for _, name := range names {
 		if !slices.Contains(given, name) {
 			fmt.Fprintln(run.App.Writer, terminal.Printable(name))

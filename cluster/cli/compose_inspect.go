@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -80,7 +81,7 @@ func (m *composer) ps() *cli.Command {
 					}
 				}
 			}
-			slices.SortFunc(rows, nouns.ByName(func(r psRow) string { return r.Name }))
+			sorting.Sort(rows, nouns.ByName(func(r psRow) string { return r.Name }))
 			switch {
 			case names:
 				return printLines(streams, unique(namesOf(rows, func(r psRow) string { return r.Service })))

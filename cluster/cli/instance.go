@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -138,8 +139,8 @@ func resolveFilter(ctx context.Context, c *client.Client, filter *client.Instanc
 func findInstances(ctx context.Context, c *client.Client, filter client.InstanceFilter, query client.Query) (items []api.Instance, err error) {
 	if query == (client.Query{}) {
 		items, err = c.Instances(ctx, filter)
-		slices.SortStableFunc(items, nouns.ByName(instances.Name))
-		slices.SortStableFunc(items, func(a, b api.Instance) int { return cmp.Compare(a.Tenant, b.Tenant) })
+		sorting.SortStable(items, nouns.ByName(instances.Name))
+		sorting.SortStable(items, func(a, b api.Instance) int { return cmp.Compare(a.Tenant, b.Tenant) })
 	} else {
 		if query.Sort, err = instanceSort(query.Sort); err != nil {
 			return nil, err

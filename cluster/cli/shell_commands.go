@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/lineedit"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -154,7 +154,7 @@ func (sh *shell) complete(ctx context.Context, before string) lineedit.Completio
 		found = append(found, lineedit.Files(begun, sh.dialect.Path)...)
 	}
 	found = unique(found)
-	slices.SortFunc(found, nouns.ByName(func(word string) string { return word }))
+	sorting.Sort(found, nouns.ByName(func(word string) string { return word }))
 	return lineedit.Completions{
 		Start:  start,
 		Words:  found,

@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config/foreign"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/filekind"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -122,7 +123,7 @@ ids and data, and nothing is deleted.`,
 			}
 			started, problem := startAgain(ctx, c, p.Existing, wait, streams)
 			started = append(started, p.Created...)
-			slices.SortFunc(started, nouns.ByName(instances.Name))
+			sorting.Sort(started, nouns.ByName(instances.Name))
 			if started, err = wait.until(ctx, c, streams, "active", started, client.Ready); err != nil {
 				return also(problem, err)
 			}
@@ -191,7 +192,7 @@ func usedNodes(ctx context.Context, c *client.Client, _ []string, streams termin
 			node.Running++
 		}
 	}
-	slices.SortFunc(used, nouns.ByName(func(n usedNode) string { return n.Hostname }))
+	sorting.Sort(used, nouns.ByName(func(n usedNode) string { return n.Hostname }))
 	tell(streams.Err, "Showing the nodes that your instances are on; only operators see all nodes and their load.")
 	return used, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -84,7 +85,7 @@ func (s *session) showUsage(ctx context.Context, c *client.Client, _ []string, s
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(items, func(a, b api.InstanceUsage) int {
+	sorting.Sort(items, func(a, b api.InstanceUsage) int {
 		return cmp.Or(cmp.Compare(b.VCPUsUsed, a.VCPUsUsed), cmp.Compare(b.MemoryMiBUsed, a.MemoryMiBUsed), cmp.Compare(a.Name, b.Name))
 	})
 	columns := usageColumns

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 func repositoryPath(ref string) string { return "repositories/" + url.PathEscape(ref) }
@@ -186,7 +187,7 @@ func (c *Client) FollowProgress(ctx context.Context, r api.Repository, see func(
 		active = slices.DeleteFunc(active, func(old api.Backup) bool { return old.ID == change.ID })
 		if b.Repository == r.ID && (b.State == cluster.CopyPending || b.State == cluster.CopyRunning) {
 			active = append(active, b)
-			slices.SortFunc(active, func(a, b api.Backup) int { return a.Created.Compare(b.Created) })
+			sorting.Sort(active, func(a, b api.Backup) int { return a.Created.Compare(b.Created) })
 		}
 		see(r, active)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // fullTag adds the implied registry and tag to an image reference.
@@ -126,7 +127,7 @@ func (t *translator) buildFlags(b *types.BuildConfig, k key) (flags []string) {
 		u := b.Ulimits[name]
 		add("ulimit", fmt.Sprintf("%s=%d:%d", name, cmp.Or(u.Single, u.Soft), cmp.Or(u.Single, u.Hard)))
 	}
-	for _, ssh := range slices.SortedFunc(slices.Values(b.SSH), func(a, b types.SSHKey) int { return cmp.Compare(a.ID, b.ID) }) {
+	for _, ssh := range sorting.Sorted(slices.Values(b.SSH), func(a, b types.SSHKey) int { return cmp.Compare(a.ID, b.ID) }) {
 		add("ssh", strings.TrimSuffix(ssh.ID+"="+ssh.Path, "="))
 	}
 	for _, name := range sorted(b.AdditionalContexts) {

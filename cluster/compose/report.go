@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -139,7 +140,7 @@ func (r *report) refusal() error {
 	if len(r.problems) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(r.problems, func(a, b remark) int { return a.compare(b.place) })
+	sorting.SortStable(r.problems, func(a, b remark) int { return a.compare(b.place) })
 	var refusal Refusal
 	for _, p := range r.problems {
 		refusal = append(refusal, Problem{Place: p.String(), Key: p.subject, Text: p.text})
@@ -157,7 +158,7 @@ func (r *report) noteAt(at place, subject, text string) {
 // noteLines returns a line for each text, with the first place that has it.
 func (r *report) noteLines() (lines []string) {
 	const maxSubjects = 12
-	slices.SortStableFunc(r.notes, func(a, b remark) int { return cmp.Or(a.compare(b.place), cmp.Compare(a.subject, b.subject)) })
+	sorting.SortStable(r.notes, func(a, b remark) int { return cmp.Or(a.compare(b.place), cmp.Compare(a.subject, b.subject)) })
 	subjects, seen := map[string][]string{}, map[remark]bool{}
 	var firsts []remark
 	for _, n := range r.notes {

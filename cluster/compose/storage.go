@@ -9,6 +9,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // maxMounts is an upper bound on the mounts of a workload.
@@ -56,7 +57,7 @@ func (t *translator) planStorage() {
 			room -= int64(len(t.Configs[use.Source].Content))
 		}
 		// Small files come first, so that as many as possible are updated when they change.
-		for _, m := range slices.SortedStableFunc(slices.Values(t.mounts[name]), func(a, b *mount) int { return cmp.Compare(t.size(a), t.size(b)) }) {
+		for _, m := range sorting.Sorted(slices.Values(t.mounts[name]), func(a, b *mount) int { return cmp.Compare(t.size(a), t.size(b)) }) {
 			if size := t.size(m); size >= 0 && size <= room && files < cluster.MaxFiles && !state[m.Source] && roots[m.Source] == "" {
 				room, files = room-size, files+1
 				continue

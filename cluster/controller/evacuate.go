@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // EvacuateNode empties a node and keeps it empty until RestoreNode. The call only records that.
@@ -184,6 +185,6 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 			list = append(list, stay)
 		}
 	}
-	slices.SortFunc(list, func(a, b cluster.Stay) int { return strings.Compare(a.Instance, b.Instance) })
+	sorting.Sort(list, func(a, b cluster.Stay) int { return strings.Compare(a.Instance, b.Instance) })
 	return list
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/catalog"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Operator is the scope that sees everything. Any other scope is the id of a tenant, which sees
@@ -124,7 +125,7 @@ func scoped[T any](r store.Reader, table indexed[T], scope string) iter.Seq[T] {
 // listed returns one page of what find finds, in order of ids.
 func listed[T any](ctx context.Context, c *Controller, p Page, id func(T) string, find func(store.Reader) []T) (list []T, next string, err error) {
 	err = c.view(ctx, func(r store.Reader) error { list = find(r); return nil })
-	slices.SortFunc(list, func(a, b T) int { return strings.Compare(id(a), id(b)) })
+	sorting.Sort(list, func(a, b T) int { return strings.Compare(id(a), id(b)) })
 	list, next = Paged(list, p, id)
 	return list, next, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // numberedName is what follows the name of an entry in the names of its instances: a number, and
@@ -71,7 +72,7 @@ func (f families) of(entry int, stem string) []placed {
 			found[i.suffix] = i
 		}
 	}
-	return slices.SortedFunc(maps.Values(found), func(a, b placed) int { return cmp.Or(a.number-b.number, cmp.Compare(a.Name, b.Name)) })
+	return sorting.Sorted(maps.Values(found), func(a, b placed) int { return cmp.Or(a.number-b.number, cmp.Compare(a.Name, b.Name)) })
 }
 
 // planInstances finds out how many instances of an entry are missing. It asks for all at once if

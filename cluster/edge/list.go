@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // A host has listTimeout for its answers, and listTimeoutEach more for each container.
@@ -61,7 +62,7 @@ func (m *member) survey(ctx context.Context, all []record) (results []surveyed) 
 		defer mu.Unlock()
 		results = append(results, found...)
 	})
-	slices.SortFunc(results, func(a, b surveyed) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(results, func(a, b surveyed) int { return cmp.Compare(a.Name, b.Name) })
 	return results
 }
 
@@ -103,7 +104,7 @@ func (m *member) list(ctx context.Context) []edgeapi.Status {
 		c := r.containers[r.index(name)]
 		statuses = append(statuses, edgeapi.Status{Name: name, State: edgeapi.Placing, Image: c.Image, Created: r.created})
 	}
-	slices.SortFunc(statuses, func(a, b edgeapi.Status) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(statuses, func(a, b edgeapi.Status) int { return cmp.Compare(a.Name, b.Name) })
 	return statuses
 }
 

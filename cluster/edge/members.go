@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/peer"
 	"github.com/ciaocloud/ciao/cluster/edge/view"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -78,7 +79,7 @@ func (m *member) members(ctx context.Context, request membersRequest) ([]edgeapi
 		others[k.ID] = m.describeMember(k)
 	}
 	self := m.compose(func(now time.Duration, out *peer.Gossip) { out.From = m.view.Self(now) }).From
-	sorted := slices.SortedFunc(maps.Values(others), func(a, b edgeapi.Member) int { return a.Address.Compare(b.Address) })
+	sorted := sorting.Sorted(maps.Values(others), func(a, b edgeapi.Member) int { return a.Address.Compare(b.Address) })
 	own := m.describeMember(known{Entry: self})
 	if disk, err := statefile.ReadJSON[edgeapi.Disk](filepath.Join(m.dir, edgeapi.DiskUseFile)); err == nil {
 		own.Disk = &disk

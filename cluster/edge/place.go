@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/peer"
 	"github.com/ciaocloud/ciao/cluster/edge/view"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // search looks for the host of one group.
@@ -190,7 +191,7 @@ func (s *search) explain() string {
 func (s *search) noRoom(request view.Request[string]) error {
 	members := s.known()
 	s.look(func(now time.Duration) { members = append(members, known{Entry: s.view.Self(now)}) })
-	slices.SortFunc(members, func(a, b known) int { return cmp.Compare(b.Room.MemoryMiB, a.Room.MemoryMiB) })
+	sorting.Sort(members, func(a, b known) int { return cmp.Compare(b.Room.MemoryMiB, a.Room.MemoryMiB) })
 	for _, k := range members {
 		var reason string
 		switch {

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/view"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // expand returns the containers of a valid request, with names, defaults and copies.
@@ -73,7 +74,7 @@ func groupsOf(containers []edgeapi.Container) (groups []group) {
 			return []int32{2, -need.MemoryMiB}
 		}
 	}
-	slices.SortStableFunc(groups, func(a, b group) int { return slices.Compare(rank(a), rank(b)) })
+	sorting.SortStable(groups, func(a, b group) int { return slices.Compare(rank(a), rank(b)) })
 	return groups
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -110,7 +111,7 @@ func (m *member) stopAll(ctx context.Context, targets []record) (failures []stop
 			}
 		}
 	})
-	slices.SortFunc(failures, func(a, b stopFailure) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(failures, func(a, b stopFailure) int { return cmp.Compare(a.Name, b.Name) })
 	return failures
 }
 

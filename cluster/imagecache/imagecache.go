@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Cache is a directory of contents. It may be used from many goroutines. Contents in use may exceed
@@ -79,7 +79,7 @@ func (c *Cache) evict(inUse func(digest string) bool, limit int64) error {
 	if err != nil {
 		return fmt.Errorf("list the images that can be removed from the node: %w", err)
 	}
-	slices.SortFunc(all, func(a, b os.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	sorting.Sort(all, func(a, b os.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
 	for _, info := range all {
 		if total <= limit {
 			break

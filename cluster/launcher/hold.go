@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // holdPatience is how long an operation waits for a task before it cancels the task.
@@ -176,6 +177,6 @@ func (l *Launcher) having(instance string, volumes []string) (held []driver.Held
 			held = append(held, driver.Held{ID: o.id, Name: cmp.Or(o.name, o.id), Driver: d, Guard: &guard{owner: o, driver: d}})
 		}
 	}
-	slices.SortFunc(held, func(a, b driver.Held) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.Sort(held, func(a, b driver.Held) int { return cmp.Compare(a.ID, b.ID) })
 	return held
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -92,9 +93,9 @@ func (all Project) split() (projects []Project) {
 		}
 		return &projects[n]
 	}
-	slices.SortFunc(all.Services, ByName(LocalName))
-	slices.SortFunc(all.Jobs, ByName(Jobs.Name))
-	slices.SortFunc(all.Volumes, ByName(Volumes.Name))
+	sorting.Sort(all.Services, ByName(LocalName))
+	sorting.Sort(all.Jobs, ByName(Jobs.Name))
+	sorting.Sort(all.Volumes, ByName(Volumes.Name))
 	for _, s := range all.Services {
 		p := of(s.Tenant, s.Project)
 		p.Services = append(p.Services, s)
@@ -111,7 +112,7 @@ func (all Project) split() (projects []Project) {
 	for n := range projects {
 		projects[n].summarize()
 	}
-	slices.SortStableFunc(projects, ByName(func(p Project) string { return p.Name }))
+	sorting.SortStable(projects, ByName(func(p Project) string { return p.Name }))
 	return projects
 }
 

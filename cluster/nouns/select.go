@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -36,7 +37,7 @@ func (n Noun[T]) Select(ctx context.Context, c *client.Client, items []T, q clie
 	if order == nil {
 		order = ByName(n.Name)
 	}
-	slices.SortStableFunc(items, order)
+	sorting.SortStable(items, order)
 	if words := strings.Fields(strings.ToLower(q.Search)); len(words) > 0 {
 		items = n.search(ctx, c, items, words)
 	}
@@ -144,7 +145,7 @@ func (n Noun[T]) sorted(ctx context.Context, c *client.Client, items []T, title 
 			keys[i].amount, _ = strconv.ParseFloat(first, 64)
 		}
 	}
-	slices.SortStableFunc(keys, func(a, b keyed) int {
+	sorting.SortStable(keys, func(a, b keyed) int {
 		if descending {
 			a, b = b, a
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 var snapshotPages = nounPages[api.Snapshot]{
@@ -122,7 +123,7 @@ func (r *request) copiesOf(s subject) (copyList, error) {
 	}
 	all := append(mapped(snapshots, copyOfSnapshot), mapped(backups, copyOfBackup)...)
 	all = slices.DeleteFunc(all, func(c dataCopy) bool { return !c.holds(s) })
-	slices.SortFunc(all, func(a, b dataCopy) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID)) })
+	sorting.Sort(all, func(a, b dataCopy) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID)) })
 	return copyList{Of: s, Restore: r.awaitedRestore(s.restore), Copies: firstPage(all), Omitted: max(len(all)-pageSize, 0)}, nil
 }
 

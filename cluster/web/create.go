@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 func (s *Site) createRoutes() {
@@ -28,7 +29,7 @@ func chooseTenant(r *request) (page, error) {
 	if len(tenants) == 1 {
 		return page{redirect: pathIn(tenants[0].Name, "create")}, err
 	}
-	slices.SortFunc(tenants, nouns.ByName(func(t api.Tenant) string { return t.Name }))
+	sorting.Sort(tenants, nouns.ByName(func(t api.Tenant) string { return t.Name }))
 	return page{template: "create-tenant-first.html", Title: "Create instances", Section: "instances", Command: r.command("list", "tenants"), Data: tenants}, err
 }
 
@@ -73,7 +74,7 @@ func createForm(r *request) (page, error) {
 	}
 	// The tenant's own come first, which is also how the API resolves a name.
 	byName := nouns.ByName(func(w api.Workload) string { return w.Name })
-	slices.SortFunc(data.Workloads, func(a, b api.Workload) int { return cmp.Or(cmp.Compare(b.Tenant, a.Tenant), byName(a, b)) })
+	sorting.Sort(data.Workloads, func(a, b api.Workload) int { return cmp.Or(cmp.Compare(b.Tenant, a.Tenant), byName(a, b)) })
 	wanted := r.text("workload")
 	data.Chosen = data.Workloads[max(0, slices.IndexFunc(data.Workloads, func(w api.Workload) bool { return w.ID == wanted || w.Name == wanted }))]
 	data.Room = room(quota, data.Chosen.Requirements)

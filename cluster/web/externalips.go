@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 var externalIPPages = nounPages[api.ExternalIP]{
@@ -49,7 +50,7 @@ func newExternalIPForm(r *request) (p page, err error) {
 	if form.Pools, err = r.Client.Pools(r.Context()); err != nil {
 		return p, err
 	}
-	slices.SortFunc(form.Pools, nouns.ByName(nouns.Pools.Name))
+	sorting.Sort(form.Pools, nouns.ByName(nouns.Pools.Name))
 	if form.Instances, err = r.suggestedTargets(); err != nil {
 		return p, err
 	}
@@ -64,7 +65,7 @@ func newExternalIPForm(r *request) (p page, err error) {
 		return p, err
 	}
 	form.Spare = slices.DeleteFunc(form.Spare, func(e api.ExternalIP) bool { return e.State != cluster.ExternalReserved })
-	slices.SortFunc(form.Spare, nouns.ExternalIPs.Order)
+	sorting.Sort(form.Spare, nouns.ExternalIPs.Order)
 	if form.Spare = form.Spare[:min(len(form.Spare), pageSize)]; len(form.Spare) > 0 {
 		form.Source = form.Spare[0].Address.String()
 	}

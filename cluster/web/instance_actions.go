@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -163,7 +164,7 @@ func forEach(call func(*client.Client, context.Context, string) (api.Instance, e
 			})
 		}
 		err := group.Wait()
-		slices.SortFunc(done, func(a, b api.Instance) int {
+		sorting.Sort(done, func(a, b api.Instance) int {
 			return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name))
 		})
 		return done, err

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // localData describes the values of api.Instance.LocalData.
@@ -33,7 +34,7 @@ func (r *request) dataOfDeletion(instances []api.Instance) (dataFate, error) {
 	if err != nil {
 		return dataFate{}, err
 	}
-	slices.SortStableFunc(volumes, nouns.Volumes.Order)
+	sorting.SortStable(volumes, nouns.Volumes.Order)
 	attached := volumesByInstance(volumes)
 	var tenants map[string]string
 	if r.Tenant.ID == "" {
@@ -68,7 +69,7 @@ func (r *request) dataOfMembers(filter client.InstanceFilter) (dataFate, error) 
 	if err != nil {
 		return dataFate{}, err
 	}
-	slices.SortFunc(members, nouns.ByName(nouns.Instances.Name))
+	sorting.Sort(members, nouns.ByName(nouns.Instances.Name))
 	return r.dataOfDeletion(members)
 }
 
@@ -107,7 +108,7 @@ func attachable(volumes []api.Volume, kind cluster.Kind) []api.Volume {
 	volumes = slices.DeleteFunc(slices.Clone(volumes), func(v api.Volume) bool {
 		return v.State != cluster.VolumeAvailable || v.Content != "" && v.Content != cluster.ContentFor(kind)
 	})
-	slices.SortStableFunc(volumes, nouns.Volumes.Order)
+	sorting.SortStable(volumes, nouns.Volumes.Order)
 	return volumes
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 var jobPages = nounPages[api.Job]{
@@ -55,7 +56,7 @@ type runRow struct {
 // runsOf returns a job's runs, newest first.
 func runsOf(r *request, j api.Job) (any, error) {
 	instances, err := r.Client.Instances(r.Context(), client.InstanceFilter{Job: j.ID})
-	slices.SortFunc(instances, nouns.ByName(func(i api.Instance) string { return i.Name }))
+	sorting.Sort(instances, nouns.ByName(func(i api.Instance) string { return i.Name }))
 	var rows []runRow
 	for _, run := range slices.Backward(j.Runs) {
 		row := runRow{Run: run, Instances: slices.DeleteFunc(slices.Clone(instances), func(i api.Instance) bool { return i.Run != run.Number })}
@@ -79,7 +80,7 @@ func newJobForm(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	slices.SortStableFunc(workloads, nouns.ByName(nouns.Workloads.Name))
+	sorting.SortStable(workloads, nouns.ByName(nouns.Workloads.Name))
 	options, first := workloadPages.options(workloads), "WORKLOAD"
 	if len(options) > 0 {
 		first = options[0].Ref

@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // maxMapped is how many instances the map draws. The list has the rest.
@@ -77,7 +78,7 @@ func networkMap(r *request) (page, error) {
 		}
 		return s
 	})
-	slices.SortFunc(subnets, func(a, b subnet) int {
+	sorting.Sort(subnets, func(a, b subnet) int {
 		return cmp.Or(cmp.Compare(a.TenantName, b.TenantName), a.Prefix.Addr().Compare(b.Prefix.Addr()))
 	})
 	return page{

@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -23,7 +24,7 @@ func addMachine(r *request) (page, error) {
 	}
 	tokens, err := r.Client.Tokens(r.Context())
 	tokens = slices.DeleteFunc(tokens, func(t api.Token) bool { return time.Until(t.Expires) <= 0 })
-	slices.SortFunc(tokens, nouns.Tokens.Order)
+	sorting.Sort(tokens, nouns.Tokens.Order)
 	return r.addMachinePage(addMachineData{Tokens: tokens}), err
 }
 

@@ -2,12 +2,12 @@ package web
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // poolPages has the form and the deletion. The list is of cards, which also edit the ranges.
@@ -58,8 +58,8 @@ func poolList(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	slices.SortFunc(pools, func(a, b api.Pool) int { return cmp.Compare(a.Name, b.Name) })
-	slices.SortFunc(addresses, func(a, b api.ExternalIP) int { return a.Address.Compare(b.Address) })
+	sorting.Sort(pools, func(a, b api.Pool) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(addresses, func(a, b api.ExternalIP) int { return a.Address.Compare(b.Address) })
 	held := map[string][]api.ExternalIP{}
 	for _, address := range addresses {
 		held[address.Pool] = append(held[address.Pool], address)

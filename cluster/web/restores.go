@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 var restorePages = nounPages[api.Restore]{
@@ -66,7 +67,7 @@ func (r *request) targetsOf(restore api.Restore) ([]subject, error) {
 	for id, name := range r.names(ids...) {
 		instances = append(instances, subject{Kind: "instance", ID: id, Name: name})
 	}
-	slices.SortFunc(instances, func(a, b subject) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(instances, func(a, b subject) int { return cmp.Compare(a.Name, b.Name) })
 	return append(instances, targets...), err
 }
 

@@ -2,13 +2,13 @@ package web
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 var servicePages = nounPages[api.Service]{
@@ -90,7 +90,7 @@ func newServiceForm(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	slices.SortStableFunc(workloads, nouns.ByName(nouns.Workloads.Name))
+	sorting.SortStable(workloads, nouns.ByName(nouns.Workloads.Name))
 	options, first := workloadPages.options(workloads), ""
 	if len(options) > 0 {
 		first = options[0].Ref

@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -71,8 +72,8 @@ func newVolumeForm(r *request) (page, error) {
 	}
 	images = slices.DeleteFunc(images, func(i api.Image) bool { return i.State != cluster.ImageActive })
 	volumes = slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.State != cluster.VolumeAvailable })
-	slices.SortStableFunc(images, nouns.ByName(nouns.Images.Name))
-	slices.SortStableFunc(volumes, nouns.Volumes.Order)
+	sorting.SortStable(images, nouns.ByName(nouns.Images.Name))
+	sorting.SortStable(volumes, nouns.Volumes.Order)
 	image, volume := volumeSource(r)
 	command := r.command(append([]string{"create", "volume", argument(r.text("name"), "data")},
 		flags("--size", r.text("size", "10GiB"), "--image", image, "--volume", volume, "--storage", r.text("storage"))...)...)

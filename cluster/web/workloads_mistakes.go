@@ -2,7 +2,6 @@ package web
 
 import (
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -45,7 +45,7 @@ func mistakesIn(text string, err error) (mistakes []mistake) {
 			}
 		}
 	}
-	slices.SortStableFunc(mistakes, func(a, b mistake) int { return a.Line - b.Line })
+	sorting.SortStable(mistakes, func(a, b mistake) int { return a.Line - b.Line })
 	return mistakes
 }
 

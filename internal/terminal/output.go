@@ -66,15 +66,25 @@ func (o *Output) Check() error {
 // List writes many items. As JSON and YAML they are the HTTP interface's {"items": […], "next":
 // ""}.
 func List[T any](w io.Writer, o Output, items []T, columns []Column[T]) error {
+	if o.Template == "" && o.Format == "table" {
+		return rows(w, tableOf(o, columns, items...), Interactive(w))
+	}
+	values := make([]any, len(items))
+	for i := range items {
+		values[i] = items[i]
+	}
+	return listValues(w, o, values)
+}
+
+// listValues is the part of List that is not compiled for each type of item.
+func listValues(w io.Writer, o Output, items []any) error {
 	switch {
 	case o.Template != "":
 		return executeList(w, o, items)
 	case o.Format == "yaml" && len(items) > 0:
 		return listYAML(w, items)
-	case o.Format != "table":
-		return o.encode(w, pageOf(items...))
 	}
-	return rows(w, tableOf(o, columns, items...), Interactive(w))
+	return o.encode(w, pageOf(items...))
 }
 
 // listPage is a list as the HTTP interface has it.
@@ -92,7 +102,7 @@ func pageOf[T any](items ...T) listPage[T] {
 
 // listYAML writes one item at a time, because the YAML library needs a hundred times the size of
 // its output in memory. Each item is encoded as a page of its own, which indents it correctly.
-func listYAML[T any](w io.Writer, items []T) error {
+func listYAML(w io.Writer, items []any) error {
 	const head, tail = "items:\n", "next: \"\"\n"
 	out := bufio.NewWriter(w)
 	out.WriteString(head)

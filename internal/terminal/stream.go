@@ -11,19 +11,44 @@ import (
 // Stream writes items as they come: as a table one a line, below its titles; as JSON one object a
 // line; as YAML one document each.
 type Stream[T any] struct {
-	out     io.Writer
-	form    Output
+	streamWriter
 	columns []Column[T]
-	widths  []int // of the table's columns so far
+}
+
+// streamWriter is the part of a Stream that does not depend on the type of its items.
+type streamWriter struct {
+	out    io.Writer
+	form   Output
+	widths []int // of the table's columns so far
 }
 
 // NewStream begins a stream.
 func NewStream[T any](out io.Writer, form Output, columns []Column[T]) *Stream[T] {
-	return &Stream[T]{out: out, form: form, columns: columns}
+	return &Stream[T]{streamWriter{out: out, form: form}, columns}
 }
 
 // Write writes one item.
 func (s *Stream[T]) Write(item T) error {
+	if !s.isTable() {
+		return s.value(item)
+	}
+	return s.row(tableOf(s.form, s.columns, item))
+}
+
+// Begin writes the titles of a table, with columns that are wide enough for the given items.
+// Without it the first Write does so.
+func (s *Stream[T]) Begin(items []T) error {
+	if !s.isTable() {
+		return nil
+	}
+	return s.begin(tableOf(s.form, s.columns, items...))
+}
+
+func (s *streamWriter) isTable() bool {
+	return s.form.Template == "" && s.form.Format != "json" && s.form.Format != "yaml"
+}
+
+func (s *streamWriter) value(item any) error {
 	switch {
 	case s.form.Template != "":
 		return execute(s.out, s.form, item)
@@ -33,27 +58,20 @@ func (s *Stream[T]) Write(item T) error {
 			_, err = fmt.Fprintf(s.out, "%s\n", Escape(string(data)))
 		}
 		return err
-	case s.form.Format == "yaml":
-		if _, err := fmt.Fprintln(s.out, "---"); err != nil {
-			return err
-		}
-		return s.form.encode(s.out, item)
 	}
-	return s.row(item)
+	if _, err := fmt.Fprintln(s.out, "---"); err != nil {
+		return err
+	}
+	return s.form.encode(s.out, item)
 }
 
-// Begin writes the titles of a table, with columns that are wide enough for the given items.
-// Without it the first Write does so.
-func (s *Stream[T]) Begin(items []T) error {
-	if s.form.Template != "" || s.form.Format == "json" || s.form.Format == "yaml" {
-		return nil
+func (s *streamWriter) begin(t table) error {
+	titles := make([]string, len(t.titles))
+	s.widths = make([]int, len(t.titles))
+	for i, title := range t.titles {
+		titles[i] = strings.ToUpper(title)
 	}
-	titles := make([]string, len(s.columns))
-	s.widths = make([]int, len(s.columns))
-	for i, column := range s.columns {
-		titles[i] = strings.ToUpper(column.Title)
-	}
-	for _, row := range tableOf(s.form, s.columns, items...).rows {
+	for _, row := range t.rows {
 		for i, cell := range row {
 			s.widths[i] = max(s.widths[i], utf8.RuneCountInString(cell))
 		}
@@ -61,18 +79,18 @@ func (s *Stream[T]) Begin(items []T) error {
 	return s.line(titles)
 }
 
-func (s *Stream[T]) row(item T) error {
+func (s *streamWriter) row(t table) error {
 	if s.widths == nil {
-		if err := s.Begin([]T{item}); err != nil {
+		if err := s.begin(t); err != nil {
 			return err
 		}
 	}
-	return s.line(tableOf(s.form, s.columns, item).rows[0])
+	return s.line(t.rows[0])
 }
 
 // line pads all cells but the last to the widest of their column so far: what was written cannot
 // move any more.
-func (s *Stream[T]) line(cells []string) error {
+func (s *streamWriter) line(cells []string) error {
 	var text strings.Builder
 	for i, cell := range cells {
 		text.WriteString(cell)

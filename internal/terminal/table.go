@@ -29,6 +29,11 @@ func tableOf[T any](o Output, columns []Column[T], items ...T) table {
 			t.rows[i][j] = column.Value(item)
 		}
 	}
+	return t.finish(o)
+}
+
+// finish rewrites the cells, and makes them safe to print.
+func (t table) finish(o Output) table {
 	if o.Rewrite != nil {
 		o.Rewrite(t.titles, t.rows)
 	}

@@ -94,7 +94,7 @@ func join(separator string, values []any) string {
 }
 
 // execute applies the template to each item's JSON, so that the field names are the API's.
-func execute[T any](w io.Writer, o Output, items ...T) error {
+func execute(w io.Writer, o Output, items ...any) error {
 	parsed, err := o.parse()
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func execute[T any](w io.Writer, o Output, items ...T) error {
 const countingNote = "note: the template is applied to each item, so `len .` counts its fields; to count the items, use -f x | wc -l"
 
 // executeList applies a template to each item, or once to all if it is written for a list.
-func executeList[T any](w io.Writer, o Output, items []T) error {
+func executeList(w io.Writer, o Output, items []any) error {
 	parsed, err := o.parse()
 	if err != nil {
 		return err

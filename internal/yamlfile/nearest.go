@@ -2,10 +2,11 @@ package yamlfile
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/xrash/smetrics"
+
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Nearest returns the candidates that look like a misspelling of name, the nearest first, three at
@@ -28,7 +29,7 @@ func Nearest(name string, candidates []string) []string {
 			near = append(near, scored{candidate, d})
 		}
 	}
-	slices.SortStableFunc(near, func(a, b scored) int {
+	sorting.SortStable(near, func(a, b scored) int {
 		return cmp.Or(cmp.Compare(a.distance, b.distance), cmp.Compare(a.name, b.name))
 	})
 	var names []string

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/cluster/stream"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -107,7 +107,7 @@ func (m *merger) members(ctx context.Context) (all []api.Instance, over bool, er
 	for _, member := range all {
 		m.width.Store(max(m.width.Load(), int64(len(member.Name))))
 	}
-	slices.SortFunc(all, nouns.ByName(nouns.Instances.Name))
+	sorting.Sort(all, nouns.ByName(nouns.Instances.Name))
 	return all, over, nil
 }
 

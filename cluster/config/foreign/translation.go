@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -84,10 +85,10 @@ func (t *translation) ignore(reason string, paths ...string) {
 func (t *translation) result(file string, format Format) ([]string, error) {
 	byLine := func(a, b yamlfile.Problem) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) }
 	if t.failed() {
-		slices.SortStableFunc(t.problems, byLine)
+		sorting.SortStable(t.problems, byLine)
 		return nil, fmt.Errorf("%s: %w: %w", file, cluster.ErrInvalid, fmt.Errorf("as %s: %w", format, append(t.problems, t.notes[:t.unknown]...)))
 	}
-	slices.SortStableFunc(t.notes, byLine)
+	sorting.SortStable(t.notes, byLine)
 	notes := []string{fmt.Sprintf("%s is %s", file, format)}
 	for _, n := range t.notes {
 		notes = append(notes, file+": "+n.String())

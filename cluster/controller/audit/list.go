@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Filter selects records. Empty fields select all.
@@ -38,7 +39,7 @@ func (l *Log) List(scope string, filter Filter) (page Page) {
 	words := strings.Fields(strings.ToLower(filter.Search))
 	more := false
 	keepNewest := func() {
-		slices.SortFunc(page.Entries, func(a, b Entry) int { return byID(b.Record, a.Record) })
+		sorting.Sort(page.Entries, func(a, b Entry) int { return byID(b.Record, a.Record) })
 		if filter.Limit > 0 && len(page.Entries) > filter.Limit {
 			page.Entries, more = page.Entries[:filter.Limit], true
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -65,7 +66,7 @@ func (l *Log) queued() (all []Record) {
 		all = append(all, queue...)
 	}
 	l.mu.Unlock()
-	slices.SortFunc(all, byID)
+	sorting.Sort(all, byID)
 	return all
 }
 

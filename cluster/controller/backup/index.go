@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // originOf is the id of a backup in its repository.
@@ -37,7 +38,7 @@ func (r *runner) index(ctx context.Context, repository cluster.Repository) error
 		return err
 	}
 	// If the tenant's bound leaves some out, it should be the oldest.
-	slices.SortStableFunc(result.Manifests, func(a, b task.Manifest) int { return b.Taken.Compare(a.Taken) })
+	sorting.SortStable(result.Manifests, func(a, b task.Manifest) int { return b.Taken.Compare(a.Taken) })
 	listed := map[string]bool{}
 	var warnings []string
 	for _, m := range result.Manifests {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -102,7 +103,7 @@ func (s situation) retain() (changed []cluster.Backup) {
 	}
 	// A backup from a clock that was ahead must not displace those that follow it.
 	ready := slices.DeleteFunc(slices.Clone(s.backups), func(b cluster.Backup) bool { return b.State != cluster.CopyReady || b.Taken.After(s.now) })
-	slices.SortFunc(ready, func(a, b cluster.Backup) int { return cmp.Or(b.Taken.Compare(a.Taken), cmp.Compare(b.ID, a.ID)) })
+	sorting.Sort(ready, func(a, b cluster.Backup) int { return cmp.Or(b.Taken.Compare(a.Taken), cmp.Compare(b.ID, a.ID)) })
 	members := map[string][]int{} // indexes into ready, by series
 	for n, b := range ready {
 		for _, series := range seriesOf(b) {

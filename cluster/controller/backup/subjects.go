@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // inventory is what a tenant has, and the nodes that it may be on.
@@ -161,7 +162,7 @@ func (s situation) remaining(begun []cluster.Backup) (candidates []candidate) {
 			candidates = append(candidates, c)
 		}
 	}
-	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(subject.Title(a.Subject), subject.Title(b.Subject)) })
+	sorting.Sort(candidates, func(a, b candidate) int { return cmp.Compare(subject.Title(a.Subject), subject.Title(b.Subject)) })
 	return candidates
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // step purges a deletion, or removes its row.
@@ -75,7 +76,7 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 	for _, a := range state.Allowances(r, id) {
 		limits[a.Name] = a.Limit
 	}
-	slices.SortFunc(all, newestFirst)
+	sorting.Sort(all, newestFirst)
 	held := state.Deletions.Held(r, id)
 	var purgeable []cluster.Deletion
 	var dataMiB, awaitedMiB int64

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Request says what to undelete.
@@ -92,7 +93,7 @@ func (u *undeletion) run() (Result, error) {
 // newer one is under way.
 func Find(r store.Reader, tenant, noun, ref string) (cluster.Deletion, error) {
 	all := slices.Collect(state.Deletions.By(r, state.ByTenant, tenant))
-	slices.SortFunc(all, newestFirst)
+	sorting.Sort(all, newestFirst)
 	at := slices.IndexFunc(all, func(d cluster.Deletion) bool {
 		its, id, name := d.Subject.Identify()
 		return its == noun && ref != "" && (ref == d.ID || ref == id || ref == name)

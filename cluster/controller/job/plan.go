@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // action is what a job needs next.
@@ -65,7 +66,7 @@ const (
 
 // plan says what a job needs next. It is pure.
 func plan(s situation) step {
-	s.instances = slices.SortedFunc(slices.Values(s.instances), func(a, b cluster.Instance) int {
+	s.instances = sorting.Sorted(slices.Values(s.instances), func(a, b cluster.Instance) int {
 		return cmp.Or(cmp.Compare(a.Run, b.Run), cmp.Compare(a.Number, b.Number))
 	})
 	if s.job.Deleting {

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // change is a transaction on one job, which it has read by its key.
@@ -159,7 +160,7 @@ func subnetOf(r store.Reader, j cluster.Job) string {
 	if j.Spec.Project != "" {
 		return state.ProjectSubnet(r, j.Tenant, j.Spec.Project)
 	}
-	services := slices.SortedFunc(state.Services.By(r, state.ByTenant, j.Tenant), func(a, b cluster.Service) int { return a.Created.Compare(b.Created) })
+	services := sorting.Sorted(state.Services.By(r, state.ByTenant, j.Tenant), func(a, b cluster.Service) int { return a.Created.Compare(b.Created) })
 	if len(services) == 0 {
 		return ""
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/quota"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Request lists the requests that applying a manifest would make, in the order of its fields.
@@ -209,7 +210,7 @@ func (p planning) prune() {
 	for n, name := range order {
 		turn["service "+name] = -n // dependents go first
 	}
-	slices.SortFunc(p.plan.Pruned, func(a, b Step) int {
+	sorting.Sort(p.plan.Pruned, func(a, b Step) int {
 		return cmp.Or(cmp.Compare(b.Kind, a.Kind), turn[a.Kind+" "+a.Name]-turn[b.Kind+" "+b.Name], cmp.Compare(a.Name, b.Name))
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // A service keeps up to maxEarlier revisions beside its current one. They are part of its row, so
@@ -121,7 +122,7 @@ func rollbackTarget(s cluster.Service, number uint64) (cluster.Revision, error) 
 
 func choices(revisions []*cluster.Revision) string {
 	var numbers []string
-	for _, r := range slices.SortedFunc(slices.Values(revisions), func(a, b *cluster.Revision) int { return cmp.Compare(a.Number, b.Number) }) {
+	for _, r := range sorting.Sorted(slices.Values(revisions), func(a, b *cluster.Revision) int { return cmp.Compare(a.Number, b.Number) }) {
 		numbers = append(numbers, strconv.FormatUint(r.Number, 10))
 	}
 	if len(numbers) == 0 {
@@ -151,7 +152,7 @@ func History(s cluster.Service) []Entry {
 	for _, r := range earlier(&s) {
 		entries = append(entries, Entry{Revision: *r})
 	}
-	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Number, b.Number) })
+	sorting.Sort(entries, func(a, b Entry) int { return cmp.Compare(a.Number, b.Number) })
 	for k := 1; k < len(entries); k++ {
 		entries[k].Changes, _ = compare(entries[k-1].Recipe, entries[k].Recipe)
 	}

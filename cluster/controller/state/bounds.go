@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Bound is the most that one tenant may store of a noun by default, whatever its quota. All tenants
@@ -51,7 +51,7 @@ func listAllowances(row UsageRow, held func(AnyOwned) store.Tally) (all []Allowa
 		rows, size := noun.allowances(row, held(noun))
 		all = append(all, rows, size)
 	}
-	slices.SortFunc(all, func(a, b Allowance) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Sort(all, func(a, b Allowance) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 

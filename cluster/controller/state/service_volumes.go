@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/volumename"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // The volumes of a service's instances are found by name alone, so they outlive revisions,
@@ -81,7 +82,7 @@ func lastMountKeys(v cluster.Volume) (keys []string) {
 // VolumesLeftBy returns the volumes that remember a deleted service of a project, sorted by name.
 // An empty name stands for any service.
 func VolumesLeftBy(r store.Reader, tenant, project, service string) []cluster.Volume {
-	return slices.SortedFunc(Volumes.By(r, byLastMount, tenant+"/"+project+"/"+service), func(a, b cluster.Volume) int { return cmp.Compare(a.Name, b.Name) })
+	return sorting.Sorted(Volumes.By(r, byLastMount, tenant+"/"+project+"/"+service), func(a, b cluster.Volume) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // findVolume is Volumes.Find, but a lookup by name costs the transaction no operation.

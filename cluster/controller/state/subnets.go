@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/ipam"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // NewCNCI returns a pending CNCI for a subnet.
@@ -153,7 +154,7 @@ func checkNetworks(tenant cluster.Tenant, own []cluster.Subnet, network string) 
 
 // subnetsOf lists a tenant's subnets in order of their prefixes.
 func subnetsOf(r store.Reader, tenant string) []cluster.Subnet {
-	return slices.SortedFunc(Subnets.By(r, ByTenant, tenant), func(a, b cluster.Subnet) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
+	return sorting.Sorted(Subnets.By(r, ByTenant, tenant), func(a, b cluster.Subnet) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
 }
 
 func freeAddresses(s cluster.Subnet) int { return ipam.Capacity(s.Prefix) - ipam.Used(s.Allocated) }

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // VolumeOptions describe a new volume that gets the data of a copy.
@@ -216,7 +217,7 @@ func (b *builder) addVolumes() error {
 			mounts = append(mounts, mount{place, entry})
 		}
 	}
-	slices.SortStableFunc(mounts, func(a, b mount) int { return cmp.Compare(a.place.Number, b.place.Number) })
+	sorting.SortStable(mounts, func(a, b mount) int { return cmp.Compare(a.place.Number, b.place.Number) })
 	for _, m := range mounts {
 		b.spec.Volumes = append(b.spec.Volumes, m.entry)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Limits of API keys.
@@ -126,7 +127,7 @@ func lapsed(id, tenant, name, reason string) error {
 // removeKey deletes a key and remembers it, in place of the oldest that its tenant remembers.
 func removeKey(tx store.Tx, key state.APIKey) (err error) {
 	gone := state.DeletedKey{Digest: key.Digest, ID: key.ID, Tenant: key.Tenant, Name: key.Name, Deleted: time.Now().UTC()}
-	others := slices.SortedFunc(state.DeletedKeys.By(tx, state.ByKeyOwner, gone.Owner()), func(a, b state.DeletedKey) int { return b.Deleted.Compare(a.Deleted) })
+	others := sorting.Sorted(state.DeletedKeys.By(tx, state.ByKeyOwner, gone.Owner()), func(a, b state.DeletedKey) int { return b.Deleted.Compare(a.Deleted) })
 	for _, old := range others[min(len(others), MaxDeletedKeys-1):] {
 		err = errors.Join(err, state.DeletedKeys.Delete(tx, old.Digest))
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -14,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Limits of sessions.
@@ -62,7 +62,7 @@ func (d *Directory) startSession(ctx context.Context, failed Login, authenticate
 		if err != nil {
 			return err
 		}
-		others := slices.SortedFunc(state.Sessions.By(tx, state.ByUser, user.ID), func(a, b state.Session) int { return b.Seen.Compare(a.Seen) })
+		others := sorting.Sorted(state.Sessions.By(tx, state.ByUser, user.ID), func(a, b state.Session) int { return b.Seen.Compare(a.Seen) })
 		for _, old := range others[min(len(others), MaxSessions-1):] {
 			err = errors.Join(err, state.Sessions.Delete(tx, old.Digest))
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // MaxClusterUsers bounds the users that belong to no tenant.
@@ -51,7 +51,7 @@ func describe(r store.Reader, scope string, row state.User) User {
 		tenant, _ := state.Tenants.Get(r, id) // roles are withdrawn before it is deleted
 		user.Memberships = append(user.Memberships, Membership{id, tenant.Name, role})
 	}
-	slices.SortFunc(user.Memberships, func(a, b Membership) int { return cmp.Compare(a.TenantName, b.TenantName) })
+	sorting.Sort(user.Memberships, func(a, b Membership) int { return cmp.Compare(a.TenantName, b.TenantName) })
 	return user
 }
 
@@ -149,7 +149,7 @@ func (d *Directory) Users(ctx context.Context, caller access.Caller, scope strin
 				users = append(users, describe(r, scope, row))
 			}
 		}
-		slices.SortFunc(users, func(a, b User) int { return cmp.Compare(a.ID, b.ID) })
+		sorting.Sort(users, func(a, b User) int { return cmp.Compare(a.ID, b.ID) })
 		return users, nil
 	})
 }

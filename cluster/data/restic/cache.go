@@ -4,12 +4,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // restic caches a repository's index, snapshots and directories, all encrypted, and sets no limit.
@@ -74,7 +74,7 @@ func (r *Runner) Tidy(all bool) {
 			found = append(found, info)
 		}
 	}
-	slices.SortFunc(found, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	sorting.Sort(found, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
 	var total int64
 	for _, info := range found {
 		directory := filepath.Join(c.directory, info.Name())

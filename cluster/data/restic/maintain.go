@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -69,7 +71,7 @@ func (r *Repository) Snapshots(ctx context.Context) (Listing, error) {
 		}
 	}
 	l.Snapshots = slices.DeleteFunc(l.Snapshots, func(s Snapshot) bool { return s.Hostname != Host })
-	slices.SortStableFunc(l.Snapshots, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
+	sorting.SortStable(l.Snapshots, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
 	return l, nil
 }
 

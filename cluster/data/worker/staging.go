@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -216,7 +217,7 @@ func (w *Worker) stagingEntries() (area string, entries []fs.FileInfo) {
 			entries = append(entries, info)
 		}
 	}
-	slices.SortFunc(entries, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	sorting.Sort(entries, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
 	return area, entries
 }
 

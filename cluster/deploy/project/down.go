@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // DownOptions say what down deletes. The zero value deletes no data.
@@ -181,7 +182,7 @@ func (t *Teardown) removeSecrets(ctx context.Context) error {
 	}
 	var doomed []string
 	kept := map[Reason][]string{}
-	slices.SortFunc(all, func(a, b api.Secret) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Sort(all, func(a, b api.Secret) int { return strings.Compare(a.Name, b.Name) })
 	for _, secret := range all {
 		read := slices.ContainsFunc(t.selected, func(s api.Service) bool { return slices.Contains(t.Workloads[s.Workload].Secrets, secret.Name) })
 		declared := slices.ContainsFunc(t.files.Secrets, func(s compose.Secret) bool { return s.Name == secret.Name })
@@ -207,7 +208,7 @@ func (t *Teardown) removeVolumes(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	slices.SortFunc(all, nouns.ByName(volumeName))
+	sorting.Sort(all, nouns.ByName(volumeName))
 	own, verdicts := where(all, t.concerns), map[Reason][]api.Volume{}
 	for _, v := range own {
 		reason := t.keeps(v)

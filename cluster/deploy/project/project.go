@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/spelling"
 )
 
@@ -68,7 +69,7 @@ func (p *Project) Refresh(ctx context.Context) (*Project, error) {
 		return nil, err
 	}
 	now := *p
-	slices.SortFunc(all, nouns.ByName(serviceName))
+	sorting.Sort(all, nouns.ByName(serviceName))
 	own := func(s api.Service) bool { return IsCompose(s) && s.Project == p.Name }
 	now.Services, now.Others = startOrder(where(all, own)), slices.DeleteFunc(all, own)
 	now.Instances = map[string][]api.Instance{}
@@ -90,7 +91,7 @@ func (p *Project) IncludeManifest(ctx context.Context) error {
 
 func (p *Project) readInstances(ctx context.Context, filter client.InstanceFilter) error {
 	members, err := p.Client.Instances(ctx, filter)
-	slices.SortFunc(members, nouns.ByName(nouns.Instances.Name))
+	sorting.Sort(members, nouns.ByName(nouns.Instances.Name))
 	for _, i := range members {
 		p.Instances[i.Service] = append(p.Instances[i.Service], i)
 	}

@@ -16,12 +16,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/cluster/volumename"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // persistentVolumes lists the volumes that are neither ephemeral nor being deleted.
 func persistentVolumes(ctx context.Context, c *client.Client) ([]api.Volume, error) {
 	all, err := c.Volumes(ctx)
-	slices.SortFunc(all, nouns.ByName(volumeName))
+	sorting.Sort(all, nouns.ByName(volumeName))
 	return where(all, func(v api.Volume) bool { return !v.Ephemeral && v.State != cluster.VolumeDeleting }), err
 }
 

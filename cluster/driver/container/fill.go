@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/driver/subpath"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // filledIn returns the fingerprints of a container's writable volumes. They were filled before it
@@ -66,7 +67,7 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, inst
 		as = prefill.User{}
 	}
 	// An inner volume is filled from the outer one, so that comes first.
-	slices.SortFunc(volumes, func(a, b driver.Volume) int {
+	sorting.Sort(volumes, func(a, b driver.Volume) int {
 		return strings.Compare(mounts.resolve(a.Target), mounts.resolve(b.Target))
 	})
 	for _, v := range volumes {

@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	disks "github.com/ciaocloud/ciao/cluster/storage/disk"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -43,7 +44,7 @@ func (d *Driver) OwnData(ctx context.Context, id string) (all []driver.OwnData, 
 		}
 		all = append(all, driver.OwnData{Role: cluster.PartImageVolume, Target: v.Target, Place: storage.Place{Directory: directory}})
 	}
-	slices.SortFunc(all, func(a, b driver.OwnData) int { return strings.Compare(a.Target, b.Target) })
+	sorting.Sort(all, func(a, b driver.OwnData) int { return strings.Compare(a.Target, b.Target) })
 	return all, nil
 }
 

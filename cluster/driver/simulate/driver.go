@@ -3,12 +3,12 @@ package simulate
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -194,7 +194,7 @@ func (d *Driver) List(ctx context.Context) ([]driver.Status, error) {
 	for _, i := range d.engine.instances {
 		list = append(list, i.status)
 	}
-	slices.SortFunc(list, func(a, b driver.Status) int { return strings.Compare(a.ID, b.ID) })
+	sorting.Sort(list, func(a, b driver.Status) int { return strings.Compare(a.ID, b.ID) })
 	return list, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -107,7 +108,7 @@ func (h *Host) statuses(k key, instances []api.Instance, starting bool) (all []e
 		}
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b edgeapi.Status) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(all, func(a, b edgeapi.Status) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
 

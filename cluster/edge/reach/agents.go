@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -139,7 +140,7 @@ func (r *Reach) collectPorts(report *network.ExceptionsReport) {
 	for _, port := range report.Published {
 		ports = append(ports, ownPort{edgeapi.MemberPort(port), report.WayOut})
 	}
-	slices.SortFunc(ports, func(a, b ownPort) int {
+	sorting.Sort(ports, func(a, b ownPort) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.String(), b.String()))
 	})
 	r.setPorts(ports[:min(len(ports), edgeapi.MaxMemberPorts)])

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/peer"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // In a large edge, the hosts of one asker's containers do not know each other. The asker introduces
@@ -67,7 +68,7 @@ func (r *Reach) Connect(ctx context.Context, hosts []peer.Ref) error {
 }
 
 func sorted(members []peer.Ref) []peer.Ref {
-	return slices.Compact(slices.SortedFunc(slices.Values(members), func(a, b peer.Ref) int { return a.Address.Compare(b.Address) }))
+	return slices.Compact(sorting.Sorted(slices.Values(members), func(a, b peer.Ref) int { return a.Address.Compare(b.Address) }))
 }
 
 func first(hosts []peer.Ref) []peer.Ref { return hosts[:min(len(hosts), peer.MaxReachHosts)] }
