@@ -8,10 +8,10 @@ VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unve
 PROGRAMS := ./cluster/cmd/ciao ./singlevm/cmd/singlevm ./bat/cmd/bat ./ccloudvm/cmd/ccloudvm
 GO := go
 # The same flags wherever there is no race detector, so that every package is compiled once for all of them.
-# The linker would drop the debugging information anyway. Inlining adds a half to the API server's compile time, which
-# follows every change in the controller.
+# The linker would drop the debugging information anyway. The packages that are compiled once for each noun mostly wait
+# for the network, and inlining adds up to a half to their compile time and size.
 export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false \
-  '-gcflags=github.com/ciaocloud/ciao/cluster/apiserver=-dwarf=false -l')
+  $(foreach package,apiserver cli nouns web,'-gcflags=github.com/ciaocloud/ciao/cluster/$(package)=-dwarf=false -l'))
 # Compiler and linker collect less garbage. What they build runs with the defaults.
 QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0

@@ -16,6 +16,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
@@ -157,7 +158,7 @@ func limitsTable(c constants) string {
 	bounds := state.DefaultAllowances()
 	for i := 0; i < len(bounds); i += 2 {
 		rows, mib := bounds[i], bounds[i+1]
-		row(rows.Word+"s", humanize.Comma(int64(rows.Default))+", "+bytesText(int64(mib.Default)<<20), "`"+rows.Name+"`", "`"+mib.Name+"`")
+		row(cluster.Plural(rows.Word), humanize.Comma(int64(rows.Default))+", "+bytesText(int64(mib.Default)<<20), "`"+rows.Name+"`", "`"+mib.Name+"`")
 	}
 	events := state.DefaultRetention()
 	row("events; as many for each node, and for the cluster", humanize.Comma(events.Each.Rows)+", "+bytesText(events.Each.Bytes))

@@ -31,8 +31,7 @@ const exitInterrupted = 130
 const packagedName = "ciao-bat"
 
 const examples = `  bat                                  # all tests that are safe on this cluster
-  bat --suite smoke                    # a quick check
-  bat --run 'network/.*IP'             # select tests by name
+  bat --suite smoke                    # a quick check; or select by name: --run 'network/.*IP'
   bat --policy gate.yaml --junit results.xml   # gate a release`
 
 const description = `bat tests the cluster that ciao would use, or else the one on this machine. It needs an operator's

@@ -18,11 +18,8 @@ var backups = noun[api.Backup]{
 	Noun:        nouns.Backups,
 	example:     "db-20270101-030000",
 	listUsage:   "List backups",
-	listLine:    backupListLine,
 	removeUsage: "Remove backups from their repositories, or cancel unfinished ones",
 }
-
-const backupListLine = "List backups, and the repositories that hold them"
 
 func (s *session) backup() *cli.Command {
 	var request api.StartBackup

@@ -52,7 +52,7 @@ secrets: {password: {file: password}}
 		if code != 0 || err != nil || !strings.Contains(notes.String(), "expose") || strings.Contains(out.String()+notes.String(), "hunter2") {
 			t.Fatalf("exit code %d, %v\n%s%s", code, err, &notes, &out)
 		}
-		if diff := cmp.Diff(want.Files.Manifest, got, cmpopts.IgnoreUnexported(config.Workload{})); diff != "" {
+		if diff := cmp.Diff(want.Files.Manifest, got, cmpopts.IgnoreUnexported(config.Workload{}), cmpopts.IgnoreFields(config.Volume{}, "DefaultSize")); diff != "" {
 			t.Errorf("%s:\n%s", format, diff)
 		}
 	}

@@ -63,7 +63,40 @@ func (s *session) subcommands(verb string, others ...*cli.Command) (commands []*
 			commands = append(commands, standard)
 		}
 	}
-	return append(commands, others...)
+	commands = append(commands, others...)
+	for _, command := range commands {
+		if line := helpLine(verb + " " + command.Name); line != "" {
+			command.Category = line
+		}
+	}
+	return commands
+}
+
+// helpLine is the line that a command shares with others, so that its verb's help fits on a screen.
+func helpLine(command string) string {
+	switch command {
+	case "list services", "list projects", "list revisions":
+		return "List services, their projects, or one's revisions"
+	case "list deletions", "list snapshots", "list restores":
+		return "List deleted data, snapshots, or recent restores"
+	case "list secrets", "list logins":
+		return "List secrets or registry logins; their values are never shown"
+	case "list repositories", "list backups":
+		return "List backups, and the repositories that hold them"
+	case "list pools", "list external-ips":
+		return "List the pools of external IPs, or the tenant's addresses"
+	case "list users", "list api-keys":
+		return "List users and their roles, or API keys (owner)"
+	case "show deletion", "show snapshot", "show restore":
+		return "Show details of deleted data, snapshots or restores"
+	case "show secret", "show login":
+		return "Show details of secrets or registry logins"
+	case "show repository", "show backup":
+		return "Show details of repositories, or of backups and how restic reads them"
+	case "delete deletion", "delete snapshot":
+		return "Erase deleted data or snapshots; this cannot be undone"
+	}
+	return ""
 }
 
 // A namer supplies the values of an argument, for completion and hints.
@@ -91,7 +124,6 @@ type noun[T any] struct {
 	forOwners bool   // see session.owner
 
 	listUsage        string
-	listLine         string // nouns with the same text share one line in the help of `ciao list`
 	removeUsage      string
 	removeAsOperator bool
 }
@@ -157,7 +189,6 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 		Name:      n.Plural,
 		Aliases:   []string{n.Singular()},
 		Usage:     n.listUsage,
-		Category:  n.listLine,
 		UsageText: "  ciao list " + n.Plural,
 		Flags:     append(flags, queryFlags(&query)...),
 		Action: func(run *cli.Context) error {

@@ -24,7 +24,7 @@ func TestCommandsOfOtherTools(t *testing.T) {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), "; use `ciao "+want+"`") })
 	}
 	for typed, want := range map[string]string{
-		"stop instnace web": "did you mean instance?", "list pool5": "did you mean pools?", "edit instance web": "`ciao --help` lists the choices",
+		"stop instnace web": "did you mean instance?", "list pool5": "did you mean pools?", "edit instance web": "`ciao update instance web`",
 		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'", "compose up --no-start": "--dry-run",
 		"compose pause": "use `ciao compose stop`",
 	} {

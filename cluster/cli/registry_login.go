@@ -16,14 +16,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
-const sealedListLine = "List secrets or registry logins; their values are never shown"
-
 var registryLogins = noun[api.Login]{
 	Noun:        nouns.Logins,
 	argument:    "HOST",
 	example:     "ghcr.io",
 	listUsage:   "List the tenant's registry logins; their passwords are never shown",
-	listLine:    sealedListLine,
 	removeUsage: "Delete registry logins; running instances are not affected",
 }
 

@@ -20,7 +20,6 @@ var repositories = noun[api.Repository]{
 	Noun:        nouns.Repositories,
 	example:     "offsite",
 	listUsage:   "List the repositories for backups",
-	listLine:    backupListLine,
 	removeUsage: "Stop using repositories; their backups stay stored",
 }
 

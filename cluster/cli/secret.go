@@ -24,7 +24,6 @@ var secrets = noun[api.Secret]{
 	argument:    "NAME",
 	example:     "db-password",
 	listUsage:   "List the tenant's secrets; their values are never shown",
-	listLine:    sealedListLine,
 	removeUsage: "Delete secrets that nothing uses",
 }
 

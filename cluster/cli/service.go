@@ -18,14 +18,12 @@ var services = noun[api.Service]{
 	Noun:      nouns.Services,
 	example:   "web",
 	listUsage: "List services and the progress of their updates",
-	listLine:  ownersListLine,
 }
 
 var projects = noun[nouns.Project]{
 	Noun:      nouns.Projects,
 	example:   "shop",
 	listUsage: "List the projects of services, jobs and volumes",
-	listLine:  ownersListLine,
 }
 
 func forceFlag(into *bool) cli.Flag {
@@ -170,5 +168,3 @@ func (s *session) changedServices(ctx context.Context, c *client.Client, streams
 	}
 	return terminal.List(streams.Out, s.output, changed, services.ListColumns())
 }
-
-const ownersListLine = "List services, their projects, or one's revisions"

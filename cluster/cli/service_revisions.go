@@ -15,7 +15,6 @@ import (
 func (s *session) listRevisions() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name:         "revisions",
-		Category:     ownersListLine,
 		Aliases:      []string{"revision"},
 		ArgsUsage:    "SERVICE",
 		Usage:        "List the revisions that a service keeps",

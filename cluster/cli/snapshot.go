@@ -26,7 +26,6 @@ var snapshots = noun[api.Snapshot]{
 
 var restores = noun[api.Restore]{
 	Noun:      nouns.Restores,
-	argument:  "ID",
 	example:   "ID",
 	listUsage: "List unfinished and recent restores of data",
 }

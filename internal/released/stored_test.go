@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
@@ -97,6 +98,11 @@ func contains(t *testing.T, where string, was, is any) {
 		}
 	case []any:
 		is, _ := is.([]any)
+		if strings.HasSuffix(where, "/quota.stored") { // each new noun adds its bounds
+			is = slices.DeleteFunc(is, func(bound any) bool {
+				return !slices.ContainsFunc(was, func(old any) bool { return old.(map[string]any)["name"] == bound.(map[string]any)["name"] })
+			})
+		}
 		if len(is) != len(was) {
 			t.Errorf("%s has %d items, want %d", where, len(is), len(was))
 			return

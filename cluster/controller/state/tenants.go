@@ -48,8 +48,8 @@ func (o *Owned[T]) blocks(r store.Reader, tenant cluster.Tenant) error {
 	if o.noun.Cascade != BlockTenant || held == 0 {
 		return nil
 	}
-	return fmt.Errorf("tenant %s: %w: it has %d %ss; delete them first and wait until they are gone",
-		tenant.Name, cluster.ErrConflict, held, o.noun.Word)
+	return fmt.Errorf("tenant %s: %w: it has %d %s; delete them first and wait until they are gone",
+		tenant.Name, cluster.ErrConflict, held, cluster.Plural(o.noun.Word))
 }
 
 func (o *Owned[T]) removeSome(tx store.Tx, tenant string, most int) (removed int, err error) {
