@@ -14,14 +14,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// promptTime is how long a guest may take to answer before it is asked again.
+// promptTime is how long to wait for a guest's shell before probing it again.
 const promptTime = time.Second
 
 // Type runs one line of a shell script on the console of a VM of the image tiny, and returns its
 // exit code and both outputs. Unlike a login, this works from any machine.
 func (n *Tenant) Type(ctx context.Context, vm api.Instance, script string) Said {
 	mark := randomWord(8)
-	// A guest that boots drops input, so this line opens no quotation. Its echo is not the answer.
+	// A booting guest drops input, so this line has no quotes that could be left open. Its echo
+	// does not match the pattern.
 	n.t.Poll(ctx, 2*LaunchTime, vm.Name+" has a shell on its console", func(ctx context.Context) (bool, string) {
 		_, err := n.ask(ctx, vm, promptTime, "echo $?"+mark, `\d`+mark)
 		return err == nil, fmt.Sprint(err)

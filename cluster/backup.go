@@ -2,8 +2,8 @@ package cluster
 
 import "time"
 
-// Repository is a restic repository for a tenant's backups. The operator's own, which has no
-// Tenant, holds the store and the images of the whole cluster.
+// Repository is a restic repository for a tenant's backups. A cluster repository has no Tenant, and
+// holds the store and the images of the whole cluster.
 type Repository struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
@@ -15,7 +15,7 @@ type Repository struct {
 	Parent string `json:"parent,omitempty"`
 	// another cluster may still write to it, so this one does not until it is taken over
 	ReadOnly bool `json:"read_only,omitempty"`
-	// when this cluster began to write to it; of two clusters, the earlier one yields
+	// when this cluster began to write to it; if two clusters write, the later claim wins
 	Claimed time.Time `json:"claimed,omitzero"`
 	Sealed  []byte    `json:"sealed"` // the encrypted password and credentials
 	State   CopyState `json:"state"`  // pending until its backups are indexed, then ready
@@ -24,24 +24,24 @@ type Repository struct {
 	Schedule    string    `json:"schedule,omitempty"`
 	TimeZone    string    `json:"time_zone,omitempty"`
 	Keep        Retention `json:"keep,omitzero"`
-	Scheduled   time.Time `json:"scheduled,omitzero"`   // scheduled times until then need no run
+	Scheduled   time.Time `json:"scheduled,omitzero"`   // scheduled runs up to this time are done or skipped
 	Rescheduled time.Time `json:"rescheduled,omitzero"` // when Schedule last changed
 
 	Run      BackupRun `json:"run,omitzero"`      // the current or last one
 	Previous BackupRun `json:"previous,omitzero"` // the one before Run
-	// the start of the last run that covered everything and missed nothing
+	// the start of the last complete, successful run
 	Succeeded time.Time `json:"succeeded,omitzero"`
 
-	Indexed  time.Time `json:"indexed,omitzero"` // when its manifests were last listed; zero asks for that
+	Indexed  time.Time `json:"indexed,omitzero"` // when its manifests were last listed; zero requests a listing
 	Pruned   time.Time `json:"pruned,omitzero"`
 	Verified time.Time `json:"verified,omitzero"`
 	// when all its data was last verified
 	VerifiedAll time.Time    `json:"verified_all,omitzero"`
 	Verifying   bool         `json:"verifying,omitempty"` // a user has asked to verify all data
-	Damage      string       `json:"damage,omitempty"`    // what verification or a restore found
+	Damage      string       `json:"damage,omitempty"`    // damage that a verification or a restore found
 	Progress    CopyProgress `json:"progress,omitzero"`   // of maintenance
 	Reason      string       `json:"reason,omitempty"`    // why maintenance last failed
-	Retry       time.Time    `json:"retry,omitzero"`      // when it is tried again
+	Retry       time.Time    `json:"retry,omitzero"`      // when failed maintenance is retried
 	Warnings    []string     `json:"warnings,omitempty"`  // about manifests that were not indexed
 }
 
@@ -61,15 +61,15 @@ type RunResult string
 // Results of a run.
 const (
 	BackupSucceeded RunResult = "succeeded"
-	BackupPartial   RunResult = "partial" // it missed something
-	BackupFailed    RunResult = "failed"  // it backed up nothing
+	BackupPartial   RunResult = "partial" // some subjects were not backed up
+	BackupFailed    RunResult = "failed"  // nothing was backed up
 )
 
 // BackupRun is one pass over everything that a repository covers.
 type BackupRun struct {
 	Number    uint64    `json:"number"`
 	Requested time.Time `json:"requested"`
-	// ids of the only instances and volumes to back up; empty is all
+	// ids of the instances and volumes to back up; empty means all
 	Only     []string  `json:"only,omitempty"`
 	Started  time.Time `json:"started,omitzero"`
 	Finished time.Time `json:"finished,omitzero"`
@@ -78,14 +78,14 @@ type BackupRun struct {
 	Done     int       `json:"done,omitempty"`
 	Missed   []string  `json:"missed,omitempty"` // the first few subjects that failed, each with its reason
 	Reason   string    `json:"reason,omitempty"` // why it waits
-	// since when it has had nothing to do but wait
+	// when it became blocked
 	Waiting time.Time `json:"waiting,omitzero"`
 }
 
 // Unfinished reports whether the run was requested and has no result yet.
 func (r BackupRun) Unfinished() bool { return r.Number > 0 && r.Result == "" }
 
-// Backup is a copy of a subject's data at one instant, in a repository.
+// Backup is a point-in-time copy of a subject's data in a repository.
 type Backup struct {
 	ID         string       `json:"id"`
 	Name       string       `json:"name"` // unique among the tenant's backups
@@ -101,11 +101,12 @@ type Backup struct {
 	Stored     int64        `json:"stored,omitempty"`   // bytes that it added to the repository
 	Warnings   []string     `json:"warnings,omitempty"`
 	Created    time.Time    `json:"created"`
-	Taken      time.Time    `json:"taken,omitzero"` // the instant whose data it has
+	Taken      time.Time    `json:"taken,omitzero"` // the point in time that it captures
 
-	Node    string `json:"node,omitempty"`    // that makes it
+	Node    string `json:"node,omitempty"`    // that runs the backup
 	Origin  string `json:"origin,omitempty"`  // its id in the repository, if that is not ID
 	Managed bool   `json:"managed,omitempty"` // its repository has a Parent
-	// for each series of which it is the newest backup: when the series' subject was found deleted
+	// by retention series, if this is the series' newest backup: when its subject was first found
+	// deleted
 	Orphaned map[string]time.Time `json:"orphaned,omitempty"`
 }

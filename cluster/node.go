@@ -68,7 +68,8 @@ type Node struct {
 	// instances that cannot leave although the node is evacuated
 	Staying []Stay    `json:"staying,omitempty"`
 	Seen    time.Time `json:"seen"`
-	// in the result of an evacuation that restores backups: the data that has none; never stored
+	// the data without a backup; set only in the result of an evacuation that restores, and never
+	// stored
 	Unrestored []string `json:"-"`
 	Restores   []string `json:"-"` // likewise: the ids of the restores that it has begun
 }

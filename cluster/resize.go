@@ -17,12 +17,12 @@ func (r Requirements) WithSize(s Size) Requirements {
 	return r
 }
 
-// Resize is the last change of an instance's size, while anything of it is unfinished. The
-// instance's Spec has the new size. Rows share a Resize, so replace it to change it.
+// Resize is the status of an instance's last resize, while that is unfinished. The instance's Spec
+// has the new size. Copies of a row share the pointer, so never modify a Resize in place.
 type Resize struct {
 	// the previous size, until the node has answered; a refusal restores it
 	From Size `json:"from,omitzero"`
-	// the CPU and memory with which a VM keeps running, if its Spec has others
+	// the CPU and memory that a VM still runs with, if they differ from its Spec
 	Running Resources `json:"running,omitzero"`
 	// the instance's generation when the node last answered
 	Generation uint64 `json:"generation,omitempty"`
@@ -37,8 +37,8 @@ func (r Resources) Max(o Resources) Resources {
 	return Resources{CPU: max(r.CPU, o.CPU), MemoryMiB: max(r.MemoryMiB, o.MemoryMiB), DiskMiB: max(r.DiskMiB, o.DiskMiB)}
 }
 
-// CheckGrowth returns ErrNoCapacity if an amount exceeds both what an instance has and the room
-// that the other instances leave on its node.
+// CheckGrowth returns ErrNoCapacity if an amount exceeds both the instance's current reservation
+// and the capacity that other instances leave on its node.
 func (r Resources) CheckGrowth(has, room Resources) error {
 	var most string
 	switch allowed := has.Max(room); {
@@ -55,7 +55,7 @@ func (r Resources) CheckGrowth(has, room Resources) error {
 		"or create a larger instance, which can go to another node", ErrNoCapacity, most)
 }
 
-// ValidateSize is Validate for the rules that a resize can break.
+// ValidateSize checks only those rules of Validate that a resize can break.
 func (s WorkloadSpec) ValidateSize() error {
 	var problems Problems
 	s.Requirements.validate(&problems)

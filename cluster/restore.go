@@ -3,8 +3,8 @@ package cluster
 import "time"
 
 // Restore puts the data of a snapshot, a backup or a deletion into volumes and an instance, which
-// may be new. It replaces the data of all its targets or of none. While it is unfinished, its id is
-// in their field Restoring, and no instance starts with them.
+// may be new. It replaces the data of all its targets or of none. While it is unfinished, the
+// targets' Restoring field has its id, and no instance starts with them.
 type Restore struct {
 	ID       string        `json:"id"`
 	Tenant   string        `json:"tenant"`
@@ -12,8 +12,8 @@ type Restore struct {
 	Reason   string        `json:"reason,omitempty"`
 	Progress CopyProgress  `json:"progress,omitzero"`
 	Source   RestoreSource `json:"source"`
-	From     string        `json:"from,omitempty"`   // the source, for people: backup db-20270101-030000
-	Target   string        `json:"target,omitempty"` // for people: instance db
+	From     string        `json:"from,omitempty"`   // display name of the source: backup db-20270101-030000
+	Target   string        `json:"target,omitempty"` // display name of the target: instance db
 	// id of the instance that gets the source's own data, if any
 	Instance string `json:"instance,omitempty"`
 	// the source's parts that are restored, with the target's Role, Volume, Storage and SizeMiB
@@ -22,7 +22,8 @@ type Restore struct {
 	After string `json:"after,omitempty"`
 	// ids of the instances that were told to stop for it, and have yet to be started again
 	Resume []string `json:"resume,omitempty"`
-	// the targets have usable data, so a failure finishes it; otherwise it waits for a retry
+	// the targets still have usable data, so a failure releases them; otherwise they wait for a
+	// retry
 	Intact   bool      `json:"intact,omitempty"`
 	Node     string    `json:"node,omitempty"` // that does the work; empty until one is chosen
 	Warnings []string  `json:"warnings,omitempty"`
@@ -37,5 +38,5 @@ type RestoreSource struct {
 	Deletion string `json:"deletion,omitempty"`
 }
 
-// ID is the id that is set.
+// ID returns whichever id is set.
 func (s RestoreSource) ID() string { return s.Snapshot + s.Backup + s.Deletion }

@@ -28,8 +28,8 @@ type Part struct {
 	Bytes int64 `json:"bytes,omitempty"`
 }
 
-// Subject is what a snapshot, a backup or a deletion holds the data of, with its rows as they were
-// then, so that it can be created again.
+// Subject is the instance or volume that a snapshot, a backup or a deletion was made from. It holds
+// the rows as they were then, so that they can be recreated.
 type Subject struct {
 	Instance *Instance `json:"instance,omitempty"` // nil if the subject is one volume
 	Volumes  []Volume  `json:"volumes,omitempty"`
@@ -66,7 +66,7 @@ type CopyProgress struct {
 	Total int64  `json:"total,omitempty" doc:"bytes; 0 if unknown"`
 }
 
-// Snapshot is a copy of a subject's data at one instant, in the same storage as the original. It
+// Snapshot is a point-in-time copy of a subject's data, in the same storage as the original. It
 // outlives its subject.
 type Snapshot struct {
 	ID       string       `json:"id"`
@@ -81,8 +81,8 @@ type Snapshot struct {
 	SizeMiB  int64        `json:"size_mib,omitempty"` // what it counts against disk_mib
 	Warnings []string     `json:"warnings,omitempty"`
 	Pause    Duration     `json:"pause,omitempty"` // how long its instances were paused
-	// id of the restore that waits for it, because it keeps what that replaces
+	// for a before-rollback snapshot: the id of the restore that waits for it
 	Restore string    `json:"restore,omitempty"`
 	Created time.Time `json:"created"`
-	Taken   time.Time `json:"taken,omitzero"` // the instant whose data it has
+	Taken   time.Time `json:"taken,omitzero"` // the point in time that it captures
 }

@@ -58,7 +58,7 @@ type Volume struct {
 	Ephemeral bool      `json:"ephemeral,omitempty"` // goes with its instance
 	Reason    string    `json:"reason,omitempty"`
 	Created   time.Time `json:"created"`
-	// SizeMiB before a request grew it; a service still finds the disk of an entry by this size
+	// SizeMiB before a user grew the volume; a service matches its entries to disks by this size
 	DeclaredMiB int64 `json:"declared_mib,omitempty"`
 
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data

@@ -20,7 +20,7 @@ const (
 	maxMaxPause     = Duration(time.Hour)
 )
 
-// PauseLimit is MaxPause with its default.
+// PauseLimit returns MaxPause, or its default.
 func (o SnapshotOptions) PauseLimit() time.Duration {
 	return time.Duration(cmp.Or(o.MaxPause, defaultMaxPause))
 }

@@ -63,7 +63,7 @@ type series struct {
 	copies     []checkedCopy
 }
 
-// checkedCopy is a snapshot or a backup, and what a server that started from it had.
+// checkedCopy is a snapshot or a backup, with the state of a server that was started from it.
 type checkedCopy struct {
 	id       string
 	snapshot bool
@@ -162,8 +162,8 @@ func (s *series) backup(ctx context.Context) {
 	s.check(ctx, checkedCopy{id: made[0].ID}, before, after, fmt.Sprintf("backup that stored %d KiB", made[0].Stored>>10))
 }
 
-// check starts a new instance from a copy of this step, which must have from least to most
-// transactions.
+// check starts a new instance from a copy of this step. Its number of transactions must be between
+// least and most.
 func (s *series) check(ctx context.Context, c checkedCopy, least, most int, what string) {
 	made, err := s.tenant.CreateInstances(ctx, api.CreateInstances{From: c.id, Name: fmt.Sprint("trial", s.step)})
 	require.NoError(s, err)
@@ -179,8 +179,8 @@ func (s *series) check(ctx context.Context, c checkedCopy, least, most int, what
 	trial.purge(ctx)
 }
 
-// rollBack interrupts pgbench. The server must then have exactly what the copy had when it was
-// checked, and the replaced data must be a consistent copy too.
+// rollBack rolls the server back while pgbench runs. The server must then match the state recorded
+// for the copy, and the before-rollback snapshot must be consistent too.
 func (s *series) rollBack(ctx context.Context) {
 	to := s.copies[s.random.IntN(len(s.copies))]
 	before, stop := s.load()

@@ -211,7 +211,7 @@ func (p *postgres) startPgbench() (stop func() error) {
 
 func (p *postgres) committed() int { return p.awaitCommits(0) }
 
-// awaitCommits waits for a number of transactions in all, and returns how many are committed.
+// awaitCommits waits until a total number of transactions is committed, and returns the count.
 func (p *postgres) awaitCommits(least int) int {
 	p.Helper()
 	const count = "select count(*) from pgbench_history"

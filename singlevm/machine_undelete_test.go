@@ -80,7 +80,7 @@ func (u undeleter) do(line, want string) {
 	}
 }
 
-// write gives an instance's directories a file, whose owner must survive, too.
+// write creates a file in each of an instance's directories. The file's owner must survive, too.
 func (u undeleter) write(instance string, directories ...string) {
 	u.Helper()
 	for _, directory := range directories {
@@ -88,7 +88,7 @@ func (u undeleter) write(instance string, directories ...string) {
 	}
 }
 
-// has checks that an instance has what write gave to writer.
+// has checks that an instance has the files that write created in writer.
 func (u undeleter) has(instance, writer string, directories ...string) {
 	u.Helper()
 	u.ciao("wait", "instance", instance)

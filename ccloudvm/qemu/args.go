@@ -339,7 +339,7 @@ func (a *args) channels(channels []Channel) {
 	}
 }
 
-// listener names a socket by its descriptor, or by its path if that is 0.
+// listener identifies a socket by its file descriptor, or by its path if the descriptor is 0.
 func listener(path string, fd int) string {
 	if fd != 0 {
 		return "fd=" + strconv.Itoa(fd)

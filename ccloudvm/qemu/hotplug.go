@@ -280,7 +280,7 @@ func (m *Monitor) closeFiles(ctx context.Context, id string, sets map[int]bool) 
 	return m.closeSets(ctx, func(set int, opaque string) bool { return sets[set] || opaque == id })
 }
 
-// closeSets removes the sets of descriptors that match, by themselves or by one of their files.
+// closeSets removes the fd sets that match, either as a set or through one of their files.
 func (m *Monitor) closeSets(ctx context.Context, match func(set int, opaque string) bool) error {
 	var known []struct {
 		Set   int                       `json:"fdset-id"`

@@ -48,8 +48,8 @@ func (m *Monitor) Resize(ctx context.Context, disk string, bytes int64) error {
 	return m.Execute(ctx, "block_resize", map[string]any{"node-name": node, "size": bytes}, nil)
 }
 
-// Grow is Resize to at least a size. The guest is notified even if the disk had grown already. It
-// returns false if the machine has no such disk.
+// Grow resizes a disk to at least the given size, and notifies the guest even if the disk was
+// already large enough. It returns false if the machine has no such disk.
 func (m *Monitor) Grow(ctx context.Context, disk string, bytes int64) (bool, error) {
 	var nodes []struct {
 		Name  string `json:"node-name"`

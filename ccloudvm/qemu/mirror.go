@@ -14,7 +14,7 @@ import (
 // mirrorPrefix, followed by a disk's name, names a mirror's job, its target node and its file.
 const mirrorPrefix = "to-"
 
-// A mirror's memory in QEMU is about the sum of these.
+// QEMU's memory use for a mirror is about the sum of these.
 const (
 	mirrorBuffer = 16 << 20
 	mirrorCache  = 2 << 20
@@ -26,24 +26,24 @@ type Mirror struct {
 	Done, Total int64 // bytes; Total grows with the guest's writes
 	Ready       bool  // it has caught up once
 	Ended       bool
-	Err         error // why it has ended, unless [Monitor.FinishMirror] did that
+	Err         error // why it ended; unset after [Monitor.FinishMirror]
 }
 
-// Started reports whether the mirror has found the disk's data.
+// Started reports whether the mirror has finished its initial scan of the disk.
 func (m Mirror) Started() bool { return m.Total > 0 || m.Ready || m.Ended }
 
 // MirrorStartsPaused reports whether the guest must be paused from [Monitor.StartMirror] until
-// [Mirror.Started]. Some releases of QEMU 8 to 10 lose writes in that time, and so may backports in
-// blocking mode ("mirror: Fix missed dirty bitmap writes during startup").
+// [Mirror.Started]. Some releases of QEMU 8 to 10 lose writes in that window, and backports may do
+// so in blocking mode ("mirror: Fix missed dirty bitmap writes during startup").
 func (m *Monitor) MirrorStartsPaused(blocking bool) bool {
 	major := m.Version.QEMU.Major
 	return major < 11 && (major >= 8 || blocking)
 }
 
-// StartMirror begins to copy a disk, with its backing files, to an empty qcow2 image of the same
-// size. The caller opens the image for reading and writing, and closes and syncs it. A target that
-// fails ends only the mirror. If blocking is set, the guest's writes wait for the target, so the
-// mirror always catches up. Call [Monitor.DropMirrors] in the end, also after an error.
+// StartMirror starts copying a disk, including its backing files, to an empty qcow2 image of the
+// same size. The caller opens the image read-write, and later syncs and closes it. An I/O error on
+// the target fails only the mirror. If blocking is set, guest writes wait for the target, so the
+// mirror always converges. Always call [Monitor.DropMirrors] afterwards, even after an error.
 func (m *Monitor) StartMirror(ctx context.Context, disk string, target *os.File, blocking bool) error {
 	source, err := m.written(ctx, disk)
 	if err != nil {
@@ -68,7 +68,7 @@ func (m *Monitor) StartMirror(ctx context.Context, disk string, target *os.File,
 	return m.Execute(ctx, "blockdev-mirror", job, nil)
 }
 
-// Mirrors lists the machine's mirrors, with those that have ended.
+// Mirrors lists the machine's mirrors, including finished ones.
 func (m *Monitor) Mirrors(ctx context.Context) ([]Mirror, error) {
 	var jobs []struct {
 		ID, Status, Error string
@@ -85,7 +85,7 @@ func (m *Monitor) Mirrors(ctx context.Context) ([]Mirror, error) {
 			continue
 		}
 		mirror := Mirror{Disk: disk, Done: job.Done, Total: job.Total, Ready: job.Status == "ready", Ended: job.Status == "concluded"}
-		if job.Error == "No space left on device" { // QMP has only strerror(3) of it
+		if job.Error == "No space left on device" { // QMP reports only the strerror(3) text
 			mirror.Err = syscall.ENOSPC
 		} else if job.Error != "" {
 			mirror.Err = errors.New(job.Error)
@@ -95,13 +95,14 @@ func (m *Monitor) Mirrors(ctx context.Context) ([]Mirror, error) {
 	return mirrors, nil
 }
 
-// FinishMirror makes a mirror that is ready copy the rest and end. The guest keeps its disk.
+// FinishMirror tells a ready mirror to copy the remaining data and finish. The guest does not
+// switch to the target.
 func (m *Monitor) FinishMirror(ctx context.Context, disk string) error {
 	return m.Execute(ctx, "block-job-cancel", map[string]any{"device": mirrorPrefix + disk}, nil)
 }
 
-// AwaitMirrors returns when done reports true or fails for the machine's mirrors. It reads the
-// monitor's events.
+// AwaitMirrors passes the machine's mirrors to done until it returns true or an error. It consumes
+// the monitor's events.
 func (m *Monitor) AwaitMirrors(ctx context.Context, done func([]Mirror) (bool, error)) error {
 	look := time.NewTicker(lookEvery / 5)
 	defer look.Stop()
@@ -122,8 +123,8 @@ func (m *Monitor) AwaitMirrors(ctx context.Context, done func([]Mirror) (bool, e
 	}
 }
 
-// DropMirrors cancels all mirrors, whoever started them, and removes their jobs, nodes and files.
-// An older QEMU closes the files only if the guest runs.
+// DropMirrors cancels all mirrors, whoever started them, and removes their jobs, block nodes and
+// files. Older QEMU versions close the files only while the guest runs.
 func (m *Monitor) DropMirrors(ctx context.Context) error {
 	err := m.AwaitMirrors(ctx, func(mirrors []Mirror) (bool, error) {
 		for _, mirror := range mirrors {
@@ -131,7 +132,7 @@ func (m *Monitor) DropMirrors(ctx context.Context) error {
 			if mirror.Ended {
 				command = "job-dismiss"
 			}
-			// A job that is ending refuses to be cancelled.
+			// A job that is already finishing cannot be cancelled.
 			err := m.Execute(ctx, command, map[string]any{"id": mirrorPrefix + mirror.Disk}, nil)
 			if err != nil && (mirror.Ended || !errors.As(err, new(*CommandError))) {
 				return false, err

@@ -6,7 +6,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Types of the changes of repositories and backups in a watch.
+// Watch change types for repositories and backups.
 const (
 	ChangeRepository = "repository"
 	ChangeBackup     = "backup"
@@ -43,7 +43,7 @@ type Repository struct {
 	Warnings    []string             `json:"warnings,omitempty"`
 }
 
-// S3Credentials open a bucket.
+// S3Credentials authenticate to an S3 server.
 type S3Credentials struct {
 	AccessKeyID     string `json:"access_key_id"`
 	SecretAccessKey string `json:"secret_access_key"`
@@ -51,7 +51,7 @@ type S3Credentials struct {
 	Region          string `json:"region,omitempty"`
 }
 
-// RepositorySettings are the parts of a repository that can change. Omitted ones stay as they are.
+// RepositorySettings are a repository's mutable settings. Omitted fields are unchanged.
 type RepositorySettings struct {
 	Password    *string            `json:"password,omitempty" doc:"opens the repository; required for a new one"`
 	Credentials *S3Credentials     `json:"credentials,omitempty" doc:"required for a new repository in S3"`
@@ -77,13 +77,14 @@ type UpdateRepository struct {
 	TakeOver bool `json:"take_over,omitempty" doc:"write to an attached repository, and apply keep to its backups"`
 }
 
-// StartBackup requests a run. Without instances and volumes, it covers all.
+// StartBackup requests a backup run. If it names no instances or volumes, the run covers all of
+// them.
 type StartBackup struct {
 	Instances []string `json:"instances,omitempty" maxItems:"32" doc:"names or ids"`
 	Volumes   []string `json:"volumes,omitempty" maxItems:"32" doc:"names or ids"`
 }
 
-// Backup is a copy of an instance's or a volume's data at one instant, in a repository.
+// Backup is a point-in-time copy of an instance's or a volume's data in a repository.
 type Backup struct {
 	ID             string               `json:"id" doc:"UUID"`
 	Name           string               `json:"name"`

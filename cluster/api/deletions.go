@@ -41,13 +41,14 @@ type Undeleted struct {
 	Warnings  []string `json:"warnings,omitempty"`
 }
 
-// UndoHeader is in the responses to requests that delete data, with one [Undo] in each value.
+// UndoHeader is set on responses to requests that delete data. Each value is one [Undo].
 const UndoHeader = "Ciao-Undo"
 
-// Undo says how to get back data that a request deletes: "instance db-1 replace".
+// Undo describes how to recover data that a request deletes. Its text form is "instance db-1
+// replace".
 type Undo struct {
 	Type string // volume or instance; tenant or node for deletions that are purged with it
-	Name string // or id; "*" stands for further ones
+	Name string // or id; "*" means that more were omitted
 	How  UndoMode
 }
 
@@ -64,7 +65,7 @@ const (
 
 func (u Undo) String() string { return u.Type + " " + u.Name + " " + string(u.How) }
 
-// ParseUndo reads what Undo.String has written.
+// ParseUndo parses the output of Undo.String.
 func ParseUndo(text string) (Undo, bool) {
 	words := strings.Fields(text)
 	if len(words) != 3 || !cluster.ValidName(words[0]) || words[1] != "*" && !cluster.ValidName(words[1]) && !cluster.ValidID(words[1]) {

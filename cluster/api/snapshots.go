@@ -6,7 +6,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Types of the changes of snapshots and restores in a watch.
+// Watch change types for snapshots and restores.
 const (
 	ChangeSnapshot = "snapshot"
 	ChangeRestore  = "restore"
@@ -15,7 +15,7 @@ const (
 // VolumeRestoring is the state of an available or attached volume that waits for a Restore.
 const VolumeRestoring cluster.VolumeState = "restoring"
 
-// Snapshot is a copy of an instance's or a volume's data at one instant, in the same storage.
+// Snapshot is a point-in-time copy of an instance's or a volume's data, in the same storage.
 type Snapshot struct {
 	ID          string               `json:"id" doc:"UUID"`
 	Name        string               `json:"name"`

@@ -110,7 +110,7 @@ func (s *Server) audit(ctx context.Context, c *call) {
 	}
 }
 
-// noteFlag adds a flag to the call's record, if it was given.
+// noteFlag adds a flag to the call's audit record, if the flag is set.
 func (c *call) noteFlag(flag string, given bool) {
 	if given {
 		c.options = strings.TrimSpace(c.options + " " + flag)

@@ -186,7 +186,7 @@ func (s *Server) backupOf(b cluster.Backup) api.Backup {
 	}
 }
 
-// redactRepository hides what may quote a hook, a file name or a workload.
+// redactRepository hides text that may quote a hook's output, a file name or a workload.
 func redactRepository(r api.Repository) api.Repository {
 	redact := func(missed string) string {
 		if subject, reason, found := strings.Cut(missed, ": "); found {

@@ -11,7 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
-// createClusterRepository needs an operator, and the proof of root on the controller's machine.
+// createClusterRepository requires an operator, and proof of root access on the controller's
+// machine.
 func (s *Server) createClusterRepository(ctx context.Context, request api.CreateRepository) (cluster.Repository, error) {
 	switch err := operator(ctx); {
 	case err != nil:
@@ -29,8 +30,8 @@ func (s *Server) createClusterRepository(ctx context.Context, request api.Create
 	return s.config.ClusterBackups.Create(ctx, request.Name, request.Address, settingsOf(request.RepositorySettings))
 }
 
-// clusterRepository returns the repository that a request names, if that is the cluster's. Only
-// operators find one.
+// clusterRepository returns the cluster repository that a request names, if any. Only operators can
+// see those.
 func (s *Server) clusterRepository(ctx context.Context, ref string) (cluster.Repository, bool) {
 	r, err := controller.Of(s.config.Controller, state.Repositories).Get(ctx, scopeOf(ctx), ref)
 	return r, err == nil && r.Tenant == controller.Operator && s.config.ClusterBackups != nil

@@ -15,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Purging is the part of an input that deletes data.
+// Purging is embedded in the inputs of operations that delete data.
 type Purging struct {
 	Purge bool `query:"purge" doc:"erase the data at once; otherwise it is kept for a while, and can be undeleted"`
 }
@@ -86,7 +86,7 @@ func deletionOf(d cluster.Deletion) api.Deletion {
 	return shown
 }
 
-// keptFor returns how long data with an outlook is kept after its deletion.
+// keptFor returns how long data will be kept after its deletion, given its outlook.
 func (s *Server) keptFor(outlook deletion.Outlook) cluster.Duration {
 	if outlook != deletion.Kept {
 		return 0
@@ -100,7 +100,7 @@ func (p Purging) note(ctx context.Context) { callOf(ctx).noteFlag("--purge", p.P
 // maxUndos bounds the values of api.UndoHeader in a response.
 const maxUndos = 20
 
-// tellUndo tells the caller how to get back data that it has deleted.
+// tellUndo tells the caller how to recover the data that it has deleted.
 func tellUndo(ctx context.Context, outlook deletion.Outlook, undo api.Undo) {
 	c := callOf(ctx)
 	if outlook == deletion.TooOld {
@@ -129,7 +129,7 @@ func (s *Server) tellUndoInstances(ctx context.Context, deleted ...cluster.Insta
 	}
 }
 
-// tellUndoMembers is for the instances that a deleted or scaled service gives up.
+// tellUndoMembers is tellUndo for the instances that deleting or scaling a service removes.
 func (s *Server) tellUndoMembers(ctx context.Context, service cluster.Service, members []cluster.Instance) {
 	for _, i := range members {
 		if !service.Purge && (service.Deleting || !i.Member.Kept && !slices.Contains(service.Numbers, i.Number)) {
@@ -138,8 +138,8 @@ func (s *Server) tellUndoMembers(ctx context.Context, service cluster.Service, m
 	}
 }
 
-// tellPurged says how many deletions have gone with a tenant or a node, unless deleting that has
-// failed with err, which it returns.
+// tellPurged reports how many deletions were purged with a tenant or a node, unless err is set. It
+// returns err.
 func tellPurged(ctx context.Context, noun string, count int, err error) error {
 	if count > 0 && err == nil {
 		tellUndo(ctx, deletion.Kept, api.Undo{Type: noun, Name: strconv.Itoa(count), How: api.UndoPurged})

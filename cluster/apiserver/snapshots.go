@@ -28,7 +28,7 @@ func (s *Server) registerSnapshots(to audiences) {
 	cases := controller.Of(s.config.Controller, state.Snapshots)
 	handle(s, to.oneTenant, operation("create-snapshot", http.MethodPost, "/snapshots", "Take a snapshot of an instance or a volume", tag), s.createSnapshot)
 	handle(s, to.tenants, operation("list-snapshots", http.MethodGet, "/snapshots", "List the tenant's snapshots", tag), listing(cases.List, snapshotOf))
-	// The id get-snapshot belongs to the backup of the store.
+	// The operation id get-snapshot is taken by the store's backup.
 	handleThing(s, to.tenants, operation("get-data-snapshot", http.MethodGet, "/snapshots/{ref}", "Show one snapshot", tag), finding(cases.Get), snapshotOf)
 	handleEmpty(s, to.tenants, operation("delete-snapshot", http.MethodDelete, "/snapshots/{ref}", "Delete a snapshot, or cancel an unfinished one", tag),
 		func(ctx context.Context, in *changeOfTenant) error {
@@ -137,7 +137,7 @@ func (s *Server) whileRestoring(v cluster.Volume) cluster.Volume {
 	return v
 }
 
-// redactSnapshot hides what a failed hook has printed.
+// redactSnapshot hides the output of a failed hook.
 func redactSnapshot(s api.Snapshot) api.Snapshot {
 	if s.State == cluster.CopyFailed {
 		s.Reason = redactReason(s.Reason)

@@ -11,8 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// Link adds a hard link of each blob to a directory on the same file system, so that a backup can
-// read images that are deleted meanwhile.
+// Link hard-links every blob into a directory on the same file system, so that a backup can still
+// read images that are deleted while it runs.
 func (s *Store) Link(directory string) error {
 	blobs, err := os.ReadDir(filepath.Join(s.directory, "blobs"))
 	if err == nil {
@@ -22,7 +22,7 @@ func (s *Store) Link(directory string) error {
 		if err == nil {
 			err = os.Link(s.blob(entry.Name()), filepath.Join(directory, entry.Name()))
 		}
-		if errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) { // linked before, or swept since
+		if errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) { // already linked, or garbage-collected since
 			err = nil
 		}
 	}

@@ -87,7 +87,7 @@ func (s *session) backup() *cli.Command {
 	})
 }
 
-// showRepositoryProgress keeps a line on a terminal current, until stop is called.
+// showRepositoryProgress updates a progress line on the terminal until stop is called.
 func showRepositoryProgress(ctx context.Context, c *client.Client, r api.Repository, streams terminal.Streams) (stop func()) {
 	line := newProgress(streams.Err)
 	if !line.due() {

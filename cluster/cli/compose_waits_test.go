@@ -34,7 +34,7 @@ func TestComposeRenewPullsBeforeItDeletes(t *testing.T) {
 	says(t, 0, "compose up -V", `db +recreated`)
 }
 
-// interruptAt interrupts a command when it has written a text.
+// interruptAt interrupts a command once its output contains the given text.
 type interruptAt struct {
 	text      string
 	interrupt context.CancelFunc

@@ -117,7 +117,7 @@ func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
 	})
 }
 
-// commandLine is the start of a command for the same cluster and tenant as the present one.
+// commandLine returns "ciao" with the global flags that select the current cluster and tenant.
 func (s *session) commandLine() string {
 	words := []string{"ciao"}
 	for _, flag := range [][2]string{

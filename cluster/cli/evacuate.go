@@ -72,7 +72,7 @@ func (s *session) evacuate() *cli.Command {
 	})
 }
 
-// recovered prints the restores of a lost node's data. If asked, it waits for them.
+// recovered prints the restores of a lost node's data, and with --wait waits for them.
 func (w *waitFlags) recovered(ctx context.Context, c *client.Client, streams terminal.Streams, node api.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()

@@ -39,8 +39,9 @@ func repositoryFlags(password string, more ...cli.Flag) []cli.Flag {
 	}, more...)
 }
 
-// repositorySettings reads the flags that were given, and their files. If generated is not nil,
-// a missing password file is created once all else is in order, and generated says so.
+// repositorySettings reads the flags that are set, and the files that they name. If generated is
+// not nil, a missing password file is created after everything else is validated, and *generated is
+// set.
 func repositorySettings(run *cli.Context, generated *bool) (settings api.RepositorySettings, err error) {
 	for name, into := range map[string]**string{"schedule": &settings.Schedule, "time-zone": &settings.TimeZone} {
 		if run.IsSet(name) {
@@ -64,7 +65,7 @@ func repositorySettings(run *cli.Context, generated *bool) (settings api.Reposit
 	return settings, err
 }
 
-// readFlag converts a flag that was given, unless an earlier one has failed.
+// readFlag parses a flag if it is set, unless an earlier flag was invalid.
 func readFlag[T any](run *cli.Context, name string, into **T, read func(string) (T, error), failure *error) {
 	if *failure == nil && run.IsSet(name) {
 		value, err := interruptible(run.Context, func() (T, error) { return read(run.String(name)) })

@@ -89,7 +89,7 @@ func (s *session) rollbackData(of resource, example string, begin func(*client.C
 			}
 			begun, err := begin(c, ctx, args[0], request)
 			if problem, ok := errors.AsType[*api.Problem](err); ok && errors.Is(err, cluster.ErrNotFound) && problem.Kind == of.Singular() {
-				// A similar name would direct the rollback at other data.
+				// Suggest no similar name: the user might roll back the wrong data.
 				return begun, fmt.Errorf("%w; if it was deleted, use `ciao undelete %s` or `ciao create %[2]s --from`", err, of.Singular())
 			} else if err != nil {
 				return begun, of.hint(ctx, c, args[0], err)
@@ -99,7 +99,7 @@ func (s *session) rollbackData(of resource, example string, begin func(*client.C
 	})
 }
 
-// restored prints the warnings of a restore. If asked, it first waits for the restore and its
+// restored prints the warnings of a restore. With --wait, it also waits for the restore and its
 // instances.
 func (w *waitFlags) restored(ctx context.Context, c *client.Client, streams terminal.Streams, id string) (api.Restore, error) {
 	r, err := c.Restore(ctx, id)

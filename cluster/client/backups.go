@@ -24,7 +24,7 @@ func (c *Client) Repositories(ctx context.Context) ([]api.Repository, error) {
 	return all[api.Repository](ctx, c, "repositories", nil)
 }
 
-// Repository shows one, by id or name.
+// Repository returns a repository by id or name.
 func (c *Client) Repository(ctx context.Context, ref string) (api.Repository, error) {
 	return get[api.Repository](ctx, c, repositoryPath(ref), nil)
 }
@@ -35,22 +35,23 @@ func (c *Client) CreateRepository(ctx context.Context, request api.CreateReposit
 	return exchange[api.Repository](ctx, c, http.MethodPost, "repositories", nil, request)
 }
 
-// UpdateRepository changes a repository. It refuses a password or credentials that do not open it.
+// UpdateRepository changes a repository. A new password or new credentials must open it.
 func (c *Client) UpdateRepository(ctx context.Context, ref string, request api.UpdateRepository) (api.Repository, error) {
 	return exchange[api.Repository](ctx, c, http.MethodPatch, repositoryPath(ref), nil, request)
 }
 
-// DeleteRepository forgets a repository. Its backups stay where they are stored.
+// DeleteRepository removes a repository from the cluster. The stored backups are not deleted.
 func (c *Client) DeleteRepository(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, repositoryPath(ref), nil, nil, nil)
 }
 
-// StartBackup requests a run, which is the Run of the result. ErrConflict: one is unfinished.
+// StartBackup requests a backup run, which is the Run field of the result. It returns ErrConflict
+// if another run is unfinished.
 func (c *Client) StartBackup(ctx context.Context, repository string, request api.StartBackup) (api.Repository, error) {
 	return exchange[api.Repository](ctx, c, http.MethodPost, repositoryPath(repository)+"/backup", nil, request)
 }
 
-// StartBackupInTurn is [Client.StartBackup] that waits for unfinished runs.
+// StartBackupInTurn is like [Client.StartBackup], but first waits for any unfinished run.
 func (c *Client) StartBackupInTurn(ctx context.Context, r api.Repository, request api.StartBackup) (api.Repository, error) {
 	for {
 		idle, err := c.followRepository(ctx, r, func(now api.Repository) bool { return !now.Run.Unfinished() })
@@ -80,7 +81,7 @@ func (c *Client) RunWarnings(ctx context.Context, r api.Repository) (warnings []
 	return warnings, err
 }
 
-// VerifyRepository asks to read and check all data of a repository.
+// VerifyRepository starts a verification of all data in a repository.
 func (c *Client) VerifyRepository(ctx context.Context, ref string) (api.Repository, error) {
 	return exchange[api.Repository](ctx, c, http.MethodPost, repositoryPath(ref)+"/verify", nil, nil)
 }
@@ -90,7 +91,7 @@ func (c *Client) Backups(ctx context.Context) ([]api.Backup, error) {
 	return all[api.Backup](ctx, c, "backups", nil)
 }
 
-// Backup shows one, by id or name.
+// Backup returns a backup by id or name.
 func (c *Client) Backup(ctx context.Context, ref string) (api.Backup, error) {
 	return get[api.Backup](ctx, c, backupPath(ref), nil)
 }
@@ -100,8 +101,8 @@ func (c *Client) DeleteBackup(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, backupPath(ref), nil, nil, nil)
 }
 
-// ChooseRepositories returns the named repository, or without a name all that the tenant manages.
-// With writable, that leaves out read-only ones, unless there are no others.
+// ChooseRepositories returns the named repository or, if no name is given, all that the tenant
+// manages. With writable, the latter omits read-only repositories, unless all are read-only.
 func (c *Client) ChooseRepositories(ctx context.Context, ref string, writable bool) ([]api.Repository, error) {
 	if ref != "" {
 		named, err := c.Repository(ctx, ref)
@@ -129,7 +130,8 @@ func (c *Client) AwaitRepository(ctx context.Context, r api.Repository) (api.Rep
 	return r, err
 }
 
-// AwaitBackup waits for the run that a repository shows, and fails unless it has missed nothing.
+// AwaitBackup waits for the run in the given repository's Run field, and fails unless that run
+// backed up everything.
 func (c *Client) AwaitBackup(ctx context.Context, r api.Repository) (api.Repository, error) {
 	run := r.Run
 	r, err := c.followRepository(ctx, r, func(now api.Repository) bool {
@@ -151,8 +153,7 @@ func (c *Client) AwaitBackup(ctx context.Context, r api.Repository) (api.Reposit
 	return r, fmt.Errorf("the backup to repository %s failed:\n  %s", r.Name, strings.Join(run.Missed, "\n  "))
 }
 
-// AwaitVerification waits for the verification that a repository shows, and fails unless it has
-// found all data intact.
+// AwaitVerification waits for the repository's verification, and fails unless all data is intact.
 func (c *Client) AwaitVerification(ctx context.Context, r api.Repository) (api.Repository, error) {
 	before := r.VerifiedAll
 	r, err := c.followRepository(ctx, r, func(now api.Repository) bool { return !now.Verifying })
@@ -167,8 +168,8 @@ func (c *Client) AwaitVerification(ctx context.Context, r api.Repository) (api.R
 	return r, nil
 }
 
-// FollowProgress passes a repository and its unfinished backups to see after each change, until ctx
-// ends or the watch fails. It knows only the backups that have changed since the call.
+// FollowProgress calls see with a repository and its unfinished backups after each change, until
+// ctx ends or the watch fails. It reports only backups that have changed since the call.
 func (c *Client) FollowProgress(ctx context.Context, r api.Repository, see func(api.Repository, []api.Backup)) {
 	var active []api.Backup
 	see(r, active)

@@ -13,16 +13,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// Purging returns the same client, whose deletions of volumes, instances and services erase their
-// data at once, so that they cannot be undone.
+// Purging returns a copy of the client that erases data immediately when it deletes volumes,
+// instances and services. Those deletions cannot be undone.
 func (c *Client) Purging() *Client {
 	other := *c
 	other.purging = true
 	return &other
 }
 
-// OnUndo returns the same client, which calls see for the data that its requests delete. see must
-// be safe for concurrent use.
+// OnUndo returns a copy of the client that calls see for the data that its requests delete. see
+// must be safe for concurrent use.
 func (c *Client) OnUndo(see func(api.Undo)) *Client {
 	other := *c
 	other.onUndo = see
@@ -46,7 +46,7 @@ func (c *Client) Deletions(ctx context.Context) ([]api.Deletion, error) {
 	return found, err
 }
 
-// Deletion shows one, by its id, or by a name that no other has.
+// Deletion returns a deletion by id, or by name if the name is unambiguous.
 func (c *Client) Deletion(ctx context.Context, ref string) (api.Deletion, error) {
 	if !cluster.ValidID(ref) {
 		found, err := c.Deletions(ctx)
@@ -71,8 +71,8 @@ func (c *Client) PurgeDeletion(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, "deletions/"+d.ID, nil, nil, nil)
 }
 
-// Undelete begins to bring back the newest deleted "volume" or "instance" with a name or id, or the
-// deletion with an id. See [Client.UndeleteAndWait].
+// Undelete starts to restore the newest deleted "volume" or "instance" with the given name or id,
+// or the deletion with that id. See [Client.UndeleteAndWait].
 func (c *Client) Undelete(ctx context.Context, noun, ref string, request api.Undelete) (api.Undeleted, error) {
 	result, err := exchange[api.Undeleted](ctx, c, http.MethodPost, noun+"s/"+url.PathEscape(ref)+"/undelete", nil, request)
 	if problem, ok := errors.AsType[*api.Problem](err); ok && errors.Is(err, cluster.ErrNotFound) && problem.Kind == "" {
@@ -83,8 +83,8 @@ func (c *Client) Undelete(ctx context.Context, noun, ref string, request api.Und
 	return result, err
 }
 
-// UndeleteAndWait is [Client.Undelete], and returns when the data is back. If it must wait for a
-// service to create its instance, the result has no ID, and a warning says so.
+// UndeleteAndWait is like [Client.Undelete], but returns when the data is restored. If a service
+// has yet to create the instance, the result has no ID, and a warning says so.
 func (c *Client) UndeleteAndWait(ctx context.Context, noun, ref string, request api.Undelete) (api.Undeleted, error) {
 	result, err := c.Undelete(ctx, noun, ref, request)
 	switch {

@@ -61,8 +61,8 @@ func (c *Client) OnChange(ctx context.Context, types []string, look func() (done
 	}
 }
 
-// follow is OnChange for long waits: it bounds each call of look, waits for a controller that is
-// away, and polls if the tenant has no watch left.
+// follow is OnChange for long waits: it gives each call of look a timeout, retries while the
+// controller is unreachable, and polls if the tenant has reached its limit of watches.
 func (c *Client) follow(ctx context.Context, changeType string, look func(context.Context) (done bool, err error)) error {
 	for {
 		err := c.OnChange(ctx, []string{changeType}, func() (bool, error) {

@@ -40,7 +40,7 @@ func (c *Client) Pull(ctx context.Context, workload api.CreateWorkload, starting
 	return c.pull(ctx, workload, true, starting)
 }
 
-// PullMissing is [Client.Pull], but the node asks no registry for an image that it has.
+// PullMissing is like [Client.Pull], but skips the registry if the node already has the image.
 func (c *Client) PullMissing(ctx context.Context, workload api.CreateWorkload, starting func(api.Instance) error) ([]string, error) {
 	return c.pull(ctx, workload, false, starting)
 }

@@ -16,8 +16,8 @@ import (
 // GeneratePassword returns a random password for a repository.
 func GeneratePassword() string { return rand.Text() + rand.Text() }
 
-// GeneratePasswordFile writes a random password to a new file that only its owner can read. It
-// leaves a file that exists alone, and then returns false.
+// GeneratePasswordFile writes a random password to a new file that only its owner can read. If the
+// file exists, it changes nothing and returns false.
 func GeneratePasswordFile(name string) (generated bool, err error) {
 	if _, err := os.Lstat(name); err == nil {
 		return false, nil

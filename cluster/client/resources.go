@@ -195,8 +195,8 @@ func (c *Client) EvacuateNodeDiscardingData(ctx context.Context, ref string) (ap
 	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)
 }
 
-// RecoverNode marks a disconnected node as lost, and has its data restored from the latest backups
-// on other nodes. Node.Unrestored lists the data that has no backup.
+// RecoverNode marks a disconnected node as lost, and restores its data on other nodes from the
+// latest backups. Node.Unrestored lists the data that has no backup.
 func (c *Client) RecoverNode(ctx context.Context, ref string) (api.Node, error) {
 	query := url.Values{"lost": {"true"}, "restore": {"true"}}
 	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)

@@ -17,7 +17,7 @@ func (c *Client) ConfigureVolume(ctx context.Context, ref string, settings api.C
 	return exchange[api.Volume](ctx, c, http.MethodPatch, "volumes/"+url.PathEscape(ref)+"/settings", nil, settings)
 }
 
-// AwaitGrown waits until a volume's disk has its size.
+// AwaitGrown waits until a volume's disk has grown to the volume's size.
 func (c *Client) AwaitGrown(ctx context.Context, v api.Volume) (api.Volume, error) {
 	if !v.Growing {
 		return v, nil

@@ -22,13 +22,13 @@ func (c *Client) Snapshots(ctx context.Context) ([]api.Snapshot, error) {
 	return all[api.Snapshot](ctx, c, "snapshots", nil)
 }
 
-// GetSnapshot shows one, by id or name. [Client.Snapshot] backs up the store.
+// GetSnapshot returns a snapshot by id or name. To back up the store, use [Client.Snapshot].
 func (c *Client) GetSnapshot(ctx context.Context, ref string) (api.Snapshot, error) {
 	return get[api.Snapshot](ctx, c, "snapshots/"+url.PathEscape(ref), nil)
 }
 
-// DeleteSnapshot deletes a snapshot, or cancels an unfinished one. It is there, deleting, until its
-// node has confirmed.
+// DeleteSnapshot deletes a snapshot, or cancels an unfinished one. The snapshot is listed as
+// deleting until its node confirms.
 func (c *Client) DeleteSnapshot(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, "snapshots/"+url.PathEscape(ref), nil, nil, nil)
 }
@@ -76,7 +76,7 @@ func (c *Client) Restores(ctx context.Context) ([]api.Restore, error) {
 	return all[api.Restore](ctx, c, "restores", nil)
 }
 
-// Restore shows one, by id.
+// Restore returns a restore by id.
 func (c *Client) Restore(ctx context.Context, id string) (api.Restore, error) {
 	return get[api.Restore](ctx, c, "restores/"+url.PathEscape(id), nil)
 }
@@ -97,8 +97,8 @@ func (c *Client) AwaitRestore(ctx context.Context, id string, see func(reason st
 	return r, err
 }
 
-// FollowRecovery passes each restore that [Client.RecoverNode] has begun to announce. With await,
-// it then waits for them, and fails unless all data of the node is restored. see may be nil.
+// FollowRecovery calls announce for each restore that [Client.RecoverNode] started. With await, it
+// then waits for them, and fails unless all of the node's data is restored. see may be nil.
 func (c *Client) FollowRecovery(ctx context.Context, node api.Node, await bool, announce func(api.Restore), see func(string, cluster.CopyProgress)) error {
 	var begun []api.Restore
 	for _, id := range node.Restores {
@@ -137,7 +137,7 @@ func Resumed(instance api.Instance, gone bool) (bool, error) {
 	return Ready(instance, gone)
 }
 
-// RestoredInstances returns the instances that have the data of a restore, and are starting.
+// RestoredInstances returns the instances that use a restore's data and are starting.
 func (c *Client) RestoredInstances(ctx context.Context, r api.Restore) (starting []api.Instance, err error) {
 	users := map[string]bool{r.Instance: true}
 	for _, part := range r.Parts {

@@ -27,13 +27,13 @@ type Volume struct {
 	Name    string `yaml:"name"`
 	SizeMiB int64  `yaml:"size_mib"`
 	Image   string `yaml:"image"` // uploaded image that it begins as a copy of
-	From    string `yaml:"from"`  // snapshot or backup that it begins as a copy of
+	From    string `yaml:"from"`  // snapshot or backup to create it from
 	Part    string `yaml:"part"`  // of From, if that has several
 	// AnyProject accepts an existing volume that belongs to another project.
 	AnyProject bool `yaml:"any_project"`
 	// Backup, if false, excludes the volume from backups.
 	Backup *bool `yaml:"backup"`
-	// DefaultSize says that no user wrote SizeMiB, so an existing volume does not grow to it.
+	// DefaultSize means that SizeMiB is a default, so an existing volume is not grown to it.
 	DefaultSize bool `yaml:"-"`
 }
 

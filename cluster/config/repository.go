@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
-// S3Credentials open a bucket.
+// S3Credentials authenticate to an S3 server.
 type S3Credentials struct{ AccessKeyID, SecretAccessKey, SessionToken, Region string }
 
 // LoadS3Credentials reads an env file with the AWS_* variables that restic uses. It ignores others.

@@ -51,7 +51,7 @@ type Config struct {
 	Disks cluster.Storage
 	// Volatile says that the store is in memory.
 	Volatile bool
-	// KeepDeleted is how long deleted data is kept. It must be the reconciler's, too.
+	// KeepDeleted is how long deleted data is kept. It must match the reconciler's setting.
 	KeepDeleted time.Duration
 	// Revocations is the list of revoked certificates, which is shared with other controllers; nil
 	// is none.

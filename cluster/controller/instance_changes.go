@@ -41,7 +41,8 @@ func (c *Controller) DeleteInstance(ctx context.Context, scope, ref string, matc
 	return DeleteInstance(ctx, c, scope, ref, false, match...)
 }
 
-// DeleteInstance is [Controller.DeleteInstance]; with purge, its own data is erased at once.
+// DeleteInstance is like [Controller.DeleteInstance]. With purge, the instance's own data is erased
+// at once.
 func DeleteInstance(ctx context.Context, c *Controller, scope, ref string, purge bool, match ...Tag) (cluster.Instance, error) {
 	return c.changeInstance(ctx, scope, ref, match, func(_ store.Tx, i *cluster.Instance, now time.Time) error {
 		state.WantDeleted(i, now)

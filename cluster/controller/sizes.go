@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Sizes has the use cases that resize volumes and instances. Package resize completes them.
+// Sizes implements the use cases that resize volumes and instances. Package resize completes them.
 type Sizes struct{ Controller *Controller }
 
 // VolumeSettings are changes of a volume. A zero field changes nothing.
@@ -43,8 +43,8 @@ func (s Sizes) ConfigureVolume(ctx context.Context, scope, ref string, settings 
 	return volume, err
 }
 
-// ResizeInstance changes an instance's requirements; a zero amount stays. A limit that the new
-// requirement exceeds is raised to it. Until its node has answered, the instance holds both sizes.
+// ResizeInstance changes an instance's requirements; zero amounts are unchanged. A limit below the
+// new requirement is raised to match. The instance reserves both sizes until its node answers.
 func (s Sizes) ResizeInstance(ctx context.Context, scope, ref string, wanted cluster.Resources, match ...Tag) (cluster.Instance, error) {
 	if wanted == (cluster.Resources{}) {
 		return cluster.Instance{}, fmt.Errorf("%w: give at least one of vcpus, memory_mib and disk_mib", cluster.ErrInvalid)
@@ -59,7 +59,7 @@ func (s Sizes) ResizeInstance(ctx context.Context, scope, ref string, wanted clu
 			return err
 		}
 		if to == from {
-			if r := i.Resize; r != nil && !r.Pending() && r.Reason != "" { // the refusal was of another request
+			if r := i.Resize; r != nil && !r.Pending() && r.Reason != "" { // clear the refusal of an earlier request
 				i.Resize = &cluster.Resize{Running: r.Running, Generation: r.Generation}
 				return state.Instances.Put(tx, *i)
 			}
@@ -109,7 +109,7 @@ func checkResizable(r store.Reader, i cluster.Instance, to cluster.Size) error {
 	return nil
 }
 
-// checkSize checks the new requirements of an instance by themselves.
+// checkSize validates an instance's new requirements, regardless of its node.
 func checkSize(r store.Reader, i cluster.Instance, from cluster.Size) error {
 	to := i.Spec.Requirements.Resources()
 	switch {

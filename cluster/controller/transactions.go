@@ -20,5 +20,5 @@ func (c *Controller) Transact(ctx context.Context, scope string, change func(sto
 	return err
 }
 
-// View returns the newest rows that a controller has seen, for what may be slightly out of date.
+// View returns the newest rows that this controller has seen. They may be slightly stale.
 func View(c *Controller) store.Reader { return c.store.Latest() }

@@ -164,7 +164,7 @@ func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match 
 	return DeleteVolume(ctx, c, scope, ref, false, match...)
 }
 
-// DeleteVolume is [Controller.DeleteVolume]; with purge, the data is erased at once.
+// DeleteVolume is like [Controller.DeleteVolume]. With purge, the data is erased at once.
 func DeleteVolume(ctx context.Context, c *Controller, scope, ref string, purge bool, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		if others := len(v.Users()) - 1; others > 0 {

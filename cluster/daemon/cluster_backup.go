@@ -51,7 +51,7 @@ func newRestic(directory, mark string, timeScale float64) (*restic.Runner, error
 	return restic.New(restic.Config{Sandbox: box, Directory: directory, TimeScale: timeScale}), err
 }
 
-// Prove returns the proof that whoever makes a request can read this machine's CA key.
+// Prove returns proof that the sender of a request can read this machine's CA key.
 func (e Environment) Prove(request any) (string, error) {
 	authority, err := certs.LoadAuthority(e.Config.PKI.CAFile(), e.Config.PKI.CAKeyFile())
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
@@ -69,7 +69,7 @@ type archiveFiles struct {
 	blobs *blob.Store
 }
 
-// Stage uses the directory of images, which hard links cannot leave.
+// Stage creates its directory beside the images, because hard links cannot cross file systems.
 func (f archiveFiles) Stage() (string, error) {
 	staged := filepath.Join(f.Config.Controller.ImagesDirectory(), "archive")
 	if err := os.RemoveAll(staged); err != nil {
@@ -78,7 +78,7 @@ func (f archiveFiles) Stage() (string, error) {
 	return staged, cluster.DiskFull(filepath.Dir(staged), os.Mkdir(staged, 0o700))
 }
 
-// Fill links the images before and after it reads the store, so that it has those that are deleted
+// Fill links the images both before and after it reads the store, to include those that are deleted
 // or uploaded meanwhile.
 func (f archiveFiles) Fill(ctx context.Context, directory string) error {
 	images := filepath.Join(directory, clusterbackup.ImagesName)

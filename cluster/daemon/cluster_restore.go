@@ -28,14 +28,14 @@ import (
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
-// restoreMark begins the names of the control groups of a restore.
+// restoreMark is the prefix of a restore's cgroup names.
 const restoreMark = "ciao-restore"
 
 // Archive is a backup of a whole cluster, which `ciao init` restores on a new machine. It
 // implements install.Archive, and writes nothing to its repository.
 type Archive struct {
 	Source   clusterbackup.Source
-	ID       string          // or its beginning; empty is the latest
+	ID       string          // or a prefix of it; empty is the latest
 	Progress restic.Progress // may be nil
 	Log      io.Writer
 
@@ -43,11 +43,10 @@ type Archive struct {
 	manifest   clusterbackup.Manifest
 }
 
-// Origin tells one restore from another.
+// Origin identifies the backup that is being restored.
 func (a *Archive) Origin() string { return a.Source.Address + " " + a.ID }
 
-// Open chooses the backup, and returns the cluster file that it has. It keeps caches in a
-// directory.
+// Open selects the backup, and returns its cluster file. It keeps caches in directory.
 func (a *Archive) Open(ctx context.Context, directory string, timeScale float64) (settings []byte, err error) {
 	if err := restic.Available(); err != nil {
 		return nil, err
@@ -71,7 +70,7 @@ func (a *Archive) Open(ctx context.Context, directory string, timeScale float64)
 	return clusterbackup.Read(ctx, a.repository, a.ID, clusterbackup.SettingsName)
 }
 
-// Close removes what restic's sandbox has made outside the directory.
+// Close removes the sandbox's state outside that directory.
 func (a *Archive) Close(ctx context.Context) error { return sandbox.Release(ctx, restoreMark) }
 
 // Occupied reports whether the store that a cluster file names exists.

@@ -14,7 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
 
-// worker assembles what runs a node's tasks on tenants' data.
+// worker assembles the node's runner of data tasks.
 func (n node) worker(volumes *local.Driver, disks storage.Driver) (*worker.Worker, error) {
 	box, err := sandbox.Open(filepath.Join(n.Config.Launcher.Directory, "sandbox"), network.NodeNamespace(n.Config.Name, n.id))
 	if err != nil {

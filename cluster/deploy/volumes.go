@@ -71,8 +71,8 @@ func volumeRequest(files *config.Files, n int) api.CreateVolume {
 	}
 }
 
-// settingsOf returns the changes that an entry asks of an existing volume. Without the key backup,
-// a project's volume is backed up, and any other stays as its user has set it.
+// settingsOf returns the changes that a manifest entry makes to an existing volume. If the entry
+// omits `backup`, a project's volume is backed up, and any other keeps its setting.
 func settingsOf(wanted config.Volume, old api.Volume) (settings api.ConfigureVolume) {
 	if wanted.SizeMiB > old.SizeMiB && !wanted.DefaultSize {
 		settings.SizeMiB = wanted.SizeMiB

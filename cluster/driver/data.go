@@ -15,22 +15,23 @@ type OwnData struct {
 	Place  storage.Place
 }
 
-// Owner is a driver whose instances have data of their own.
+// Owner is a driver whose instances have own data: root disks, UEFI variables or VOLUME
+// directories.
 type Owner interface {
-	// OwnData lists it, without directories that a volume covers. An absent instance has none. Read
-	// disks only through a DiskCopier, because they may have backing files.
+	// OwnData lists an instance's own data, except directories that a volume covers. An absent
+	// instance has none. Read disks only through a DiskCopier, because they may have backing files.
 	OwnData(ctx context.Context, id string) ([]OwnData, error)
 
-	// Adopt makes data the instance's own, in place of what has that role and target. The instance
-	// exists and does not run. A disk is a qcow2 file without a backing file. Adopt may move the
-	// data away from its place; after a crash it is called again if it has not.
+	// Adopt replaces the instance's own data that has the same role and target. The instance must
+	// exist and not be running. A disk is a qcow2 file without a backing file. Adopt may move the
+	// source; after a crash it is called again if the source is still there.
 	Adopt(ctx context.Context, id string, data OwnData) error
 }
 
-// Pauser is a driver that can freeze its running instances. Both calls do nothing to an instance
-// that does not run, or is in that state already. An instance may resume by itself after the
-// deadline of Pause's context, or when this process has ended. Resume is cluster.ErrConflict, once,
-// if the instance has not stayed paused.
+// Pauser is a driver that can freeze its running instances. Both methods do nothing if the instance
+// is not running, or is already in the requested state. An instance may resume by itself after the
+// deadline of Pause's context, or when this process exits. The next Resume then returns
+// cluster.ErrConflict.
 type Pauser interface {
 	Pause(ctx context.Context, id string) error
 	Resume(ctx context.Context, id string) error
@@ -45,14 +46,15 @@ type DiskCopy struct {
 	To   string
 }
 
-// DiskCopies are made at one instant.
+// DiskCopies are disks to copy at the same instant.
 type DiskCopies struct {
 	Disks      []DiskCopy
 	MaxPause   time.Duration // zero is the default
 	GuestAgent bool
 	// Paused, if not nil, is called while the guest is paused and its writes are flushed.
 	Paused func(context.Context) error
-	// Pausing, if not nil, is called before each pause, and its result after it.
+	// Pausing, if not nil, is called before each pause. The function that it returns is called
+	// after the pause.
 	Pausing func() (end func())
 	Report  func(cluster.CopyProgress)
 }
@@ -69,7 +71,7 @@ type Relinquisher interface {
 	// renames the files, and after a crash calls Relinquish again for the rest.
 	Relinquish(ctx context.Context, id, tenant string) ([]storage.Remains, error)
 
-	// Annex returns a directory on the file system of those files, which only root can enter. It
-	// lasts until the node is removed.
+	// Annex returns a root-only directory on the same file system as those files. It exists until
+	// the node is removed.
 	Annex(ctx context.Context) (string, error)
 }

@@ -10,19 +10,19 @@ import (
 // Resizer is a driver that changes the size of an instance within a generation.
 type Resizer interface {
 	// Resize gives a container or process new CPU and memory limits, at once and for its later
-	// runs. Of a VM it only grows the root disk. It does nothing to an absent instance. After
+	// runs. For a VM it only grows the root disk. It does nothing to an absent instance. After
 	// cluster.ErrUnavailable the result is unknown, and after any other error nothing has changed.
 	Resize(ctx context.Context, id string, to cluster.Requirements) error
 }
 
-// VolumeGrower is a driver whose running instances have disks open.
+// VolumeGrower is a driver that can grow the disks of its running instances.
 type VolumeGrower interface {
 	// GrowVolume enlarges a disk to at least a size, and notifies the guest. It returns false if
 	// the instance does not run, or does not have the volume.
 	GrowVolume(ctx context.Context, id, volume string, mib int64) (bool, error)
 }
 
-// CheckMemory refuses to lower a memory limit below what an instance uses. Amounts are in bytes.
+// CheckMemory refuses to lower a memory limit below an instance's usage. Amounts are in bytes.
 func CheckMemory(used, limit int64, to cluster.Requirements) error {
 	if wanted := MemoryLimit(to); wanted < limit && wanted < used {
 		return fmt.Errorf("%w: it uses %d MiB of memory, which is more than %d MiB; ask for more, or stop it first",
@@ -31,8 +31,8 @@ func CheckMemory(used, limit int64, to cluster.Requirements) error {
 	return nil
 }
 
-// SoftLimits returns the MemoryReservation and CPUShares for an instance that already has the
-// given ones. A runtime cannot remove either, so it gets a neutral value instead.
+// SoftLimits returns the new MemoryReservation and CPUShares of an instance, given its current
+// ones. A runtime cannot unset either, so a neutral value is returned instead.
 func SoftLimits(reservation, shares int64, to cluster.Requirements) (newReservation, newShares int64) {
 	newReservation, newShares = MemoryReservation(to), CPUShares(to)
 	if reservation != 0 && newReservation == 0 {

@@ -49,7 +49,7 @@ func Command(runner Runner, timeout cluster.Duration) Check {
 // maxOutput bounds how many bytes of a command's output are kept.
 const maxOutput = 256
 
-// Tail keeps the end of what is written to it.
+// Tail is a writer that keeps only the last bytes written.
 type Tail struct {
 	mu   sync.Mutex
 	text []byte

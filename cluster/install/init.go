@@ -42,7 +42,7 @@ type First struct {
 	MTU         int                   // between the machines; defaults to that of this machine's link
 	WebURL      string                // where this machine serves the web UI
 	Tell        func(sentence string) // reports the defaults that were chosen; may be nil
-	// Restore, if not nil, makes the cluster that of a backup. Tell gets its report.
+	// Restore, if not nil, is the backup to restore the cluster from. Tell receives the report.
 	Restore Archive
 
 	keys map[string]any // of the cluster file; they override the rest

@@ -68,8 +68,8 @@ func (m Machine) Leave(ctx context.Context, force bool, save SaveBackup) (backup
 	return backup, m.dismantle(ctx, settings, !first && m.Joined(), force)
 }
 
-// Deletions returns how many deleted volumes and instances this machine still has data of. Leave
-// purges them.
+// Deletions returns the number of deleted volumes and instances whose data is still on this
+// machine. Leave purges them.
 func (m Machine) Deletions() int {
 	settings, err := config.Load(m.ClusterFile())
 	if err != nil {

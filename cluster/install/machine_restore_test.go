@@ -188,7 +188,8 @@ func (d *disaster) sql(instance, statement string) string {
 	return d.ciao(psql(instance, statement)...)
 }
 
-// enrol runs init or join, and again after it has let the machine use the common Docker Engine.
+// enrol runs init or join, configures the machine to use the shared Docker Engine, and runs the
+// command again.
 func (d *disaster) enrol(c computer, args ...string) string {
 	d.Helper()
 	said := c.once(d.ctx, args...)
@@ -214,7 +215,7 @@ func (d *disaster) joinWithoutMount(c computer) {
 	shell(d, `exec unshare --mount --propagation unchanged sh -ec 'umount "$0"; mkdir -p "$0"/vault; exec "$@"' "$@"`, append([]string{filepath.Dir(d.vault)}, command...)...)
 }
 
-// protect makes a cluster, and gives it its repository before it has a tenant.
+// protect creates a cluster, and its repository before any tenant.
 func (d *disaster) protect(machines []computer) {
 	d.enrol(machines[0], "init", "--external", "shared")
 	d.enrol(machines[1], d.join(machines[1])...)
@@ -293,7 +294,7 @@ func (d *disaster) contents() string {
 	return strings.Join(lines, "\n")
 }
 
-// restore brings the cluster back on two machines, after all that can go wrong on the way.
+// restore restores the cluster on two machines, and tests the failures along the way.
 func (d *disaster) restore(first, second computer) {
 	restore := []string{"init", "--restore", d.vault, "--password-file", d.key}
 	first.refuses(d.ctx, "wrong password", "init", "--restore", d.vault, "--password-file", d.write("wrong.key", "wrong"))
@@ -325,7 +326,8 @@ func (d *disaster) restore(first, second computer) {
 	d.ciao("--tenant", "green", "start", "instance", "asleep", "--wait")
 }
 
-// resticAlone compares a restored volume with what restic reads, given only the one password.
+// resticAlone compares a restored volume with the files that restic reads using only the cluster's
+// password.
 func (d *disaster) resticAlone() {
 	restic := func(repository, password string, args ...string) []byte {
 		out, err := exec.CommandContext(d.ctx, "restic", append([]string{"--no-cache", "--no-lock", "-r", repository, "-p", password}, args...)...).Output()

@@ -17,7 +17,7 @@ import (
 
 // Archive is a backup of a whole cluster; *daemon.Archive is one.
 type Archive interface {
-	// Origin tells one restore from another.
+	// Origin identifies the backup that is being restored.
 	Origin() string
 	// Open returns the cluster file of the backup. It may keep files in the directory.
 	Open(ctx context.Context, directory string, timeScale float64) ([]byte, error)
@@ -34,11 +34,11 @@ const (
 	restoreRecord = "restore.json"
 )
 
-// restoration records that the machine's store and CA are those of a restore. Until it has a
-// report, they are incomplete, and the next attempt replaces them.
+// restoration records that the machine's store and CA come from a restore. Until Report is set,
+// they are incomplete, and the next attempt replaces them.
 type restoration struct {
 	Origin string   `json:"origin"`
-	Store  string   `json:"store"` // where it is
+	Store  string   `json:"store"` // the store's location
 	Report []string `json:"report,omitempty"`
 }
 

@@ -55,7 +55,7 @@ type Config struct {
 	Ceph storage.Driver
 	// Worker runs tasks on tenants' data; nil refuses them.
 	Worker Worker
-	// Restored has what the worker restores for instances; nil has nothing.
+	// Restored holds the own data that the worker has restored for instances. It may be nil.
 	Restored Restored
 
 	Hostname string            // default os.Hostname

@@ -15,10 +15,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage"
 )
 
-// All data that a user may have written is deleted here, through the trash.
+// All user data is deleted in this file, through the trash.
 
-// discardVolume deletes a volume, and returns the id of its deletion if its data is kept. The
-// controller itself keeps volumes in Ceph, by not ordering their deletion.
+// discardVolume deletes a volume, and returns the id of its deletion if its data is kept. To keep a
+// volume in Ceph, the controller simply sends no order to delete it.
 func (l *Launcher) discardVolume(ctx context.Context, o payload.VolumeOrder) (kept string, err error) {
 	keeper, err := l.keeperOf(o.Volume)
 	if err != nil {
@@ -71,8 +71,8 @@ func (j *job) discardCarrier(ctx context.Context) error {
 	return config.Restored.Forget(r.ID)
 }
 
-// remains lists an instance's own data. Restored data that it has yet to adopt counts instead of
-// what the carrier has in its place.
+// remains lists an instance's own data. Restored data that it has not yet adopted takes the place
+// of the carrier's.
 func (j *job) remains(ctx context.Context, source driver.Relinquisher) (all []storage.Remains, err error) {
 	if j.record.Kind != cluster.KindContainer || j.record.ImageVolumes != cluster.NoImageVolumes {
 		all, err = source.Relinquish(ctx, j.record.ID, j.record.Tenant)
@@ -96,8 +96,8 @@ func remainsOf(waiting driver.OwnData) storage.Remains {
 	return storage.Remains{Role: waiting.Role, Target: waiting.Target, Files: []storage.RemainingFile{file}}
 }
 
-// discardWaiting deletes the restored data of an instance that has never been started on the node.
-// The controller knows the rest of its deletion, whose id is the same for each repetition.
+// discardWaiting deletes the restored data of an instance that never started on the node. The
+// deletion's id is stable across repetitions, and the controller supplies its other fields.
 func (l *Launcher) discardWaiting(d payload.Delete) error {
 	if l.config.Restored == nil {
 		return nil
@@ -121,7 +121,7 @@ func (l *Launcher) discardWaiting(d payload.Delete) error {
 	return l.config.Restored.Forget(d.Instance)
 }
 
-// keptOf describes what the trash has of an instance; nil if nothing.
+// keptOf describes an instance's data in the trash; nil if there is none.
 func (l *Launcher) keptOf(instance string) *payload.Kept {
 	d, found := l.config.Trash.OfInstance(instance)
 	if !found {

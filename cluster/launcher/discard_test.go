@@ -19,7 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// waiting has the restored VOLUME /db of each instance in a directory that is named after it.
+// waiting holds each instance's restored VOLUME /db, in a directory named after the instance.
 type waiting struct {
 	launcher.Restored
 	directory string

@@ -16,8 +16,8 @@ import (
 // holdPatience is how long an operation waits for a task before it cancels the task.
 const holdPatience = 10 * time.Second
 
-// claim is a task's hold on instances and volumes, or an operation's use of them. A hold excludes
-// all other claims; operations do not exclude each other.
+// claim is a lock on instances and volumes. A task's hold is exclusive, and an operation's use is
+// shared with other operations.
 type claim struct {
 	ids    []string                // of instances and volumes
 	cancel context.CancelCauseFunc // of the task; nil for an operation
@@ -59,8 +59,8 @@ func (l *Launcher) endClaim(c *claim) {
 	close(c.ended)
 }
 
-// use claims an instance and volumes for an operation, and waits for the tasks that hold them. No
-// other task can hold them meanwhile. It calls waiting if it has to wait.
+// use claims an instance and volumes for an operation, and waits until no task holds them. No new
+// task can hold them meanwhile. It calls waiting if it blocks.
 func (l *Launcher) use(ctx context.Context, ids []string, name string, waiting func()) (release func(), err error) {
 	l.mu.Lock()
 	own, hold := l.claims.add(ids, nil), l.claims.conflict(ids, true)
@@ -142,7 +142,7 @@ func (h host) Hold(ctx context.Context, instance string, volumes []string) (held
 	return held, release, nil
 }
 
-// claim waits until nobody else has a claim on the volumes or on the instances that have them.
+// claim waits until nobody else has a claim on the volumes or on the instances that use them.
 func (h host) claim(ctx context.Context, instance string, volumes []string) (*claim, []driver.Held, error) {
 	l := h.launcher
 	for {
@@ -169,7 +169,7 @@ func (h host) claim(ctx context.Context, instance string, volumes []string) (*cl
 	}
 }
 
-// having lists an instance, and those that have one of the volumes. l.mu is held.
+// having returns the given instance, and all that use one of the volumes. l.mu is held.
 func (l *Launcher) having(instance string, volumes []string) (held []driver.Held) {
 	for _, o := range l.owners {
 		d := l.drivers[o.reported.Kind]

@@ -49,8 +49,8 @@ func (l *Launcher) keepImage(digest string) (release func()) {
 	}
 }
 
-// usesImage says whether an instance or a volume of the node starts from a content, or is about to,
-// or whether a deleted disk needs it.
+// usesImage reports whether an instance, a volume or a deleted disk on the node needs an image's
+// content, or is about to.
 func (l *Launcher) usesImage(digest string) bool {
 	return l.startsFrom(digest) || l.config.Trash.NeedsImage(digest) // in the order in which a disk moves
 }

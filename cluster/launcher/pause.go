@@ -16,14 +16,14 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Files in an instance's directory that say what a task has left undone. They need no sync, because
-// a loss of power ends the instance's run.
+// Files in an instance's directory that record a task's pending cleanup. They need no fsync,
+// because a power failure also ends the instance's run.
 const (
 	pausedFile   = "paused"
 	deferredFile = "deferred.json"
 )
 
-// deferredLimit bounds the command of a killed task.
+// deferredLimit is the timeout of a killed task's deferred command.
 const deferredLimit = time.Minute
 
 // guard implements driver.Guard.
@@ -77,8 +77,8 @@ func (g *guard) Defer(command []string) error {
 	return driver.Classify(os.WriteFile(g.file(deferredFile), data, 0o600))
 }
 
-// release resumes the instance, however long that takes, and forgets the deferred command. If the
-// launcher ends first, the next one goes on.
+// release resumes the instance, however long that takes, and drops the deferred command. If the
+// launcher exits first, the next one finishes the job.
 func (g *guard) release() {
 	if g.resumeSurely() {
 		_ = os.Remove(g.file(deferredFile))
@@ -101,7 +101,7 @@ func (g *guard) resumeSurely() bool {
 	}
 }
 
-// finishTask does what a task of a killed launcher left undone to an instance. The instance is held
+// finishTask cleans up an instance after a task of a killed launcher, and holds the instance
 // meanwhile. l.mu is held.
 func (l *Launcher) finishTask(o *owner, d driver.Driver) {
 	g := &guard{owner: o, driver: d}
@@ -167,7 +167,7 @@ func (o *owner) awaitResume(ctx context.Context) *chan struct{} {
 	return last
 }
 
-// outsidePauses repeats a health check that a pause has overlapped.
+// outsidePauses repeats a health check if it overlapped a pause.
 func (o *owner) outsidePauses(check health.Check) health.Check {
 	return func(ctx context.Context) health.Result {
 		for {
@@ -179,8 +179,8 @@ func (o *owner) outsidePauses(check health.Check) health.Check {
 	}
 }
 
-// awaitResume delays a command or a signal for an instance that is paused, because its runtime
-// would refuse the first, and may resume the instance for the second.
+// awaitResume delays a command or a signal while an instance is paused. The runtime would refuse
+// the command, and might resume the instance to deliver the signal.
 func (l *Launcher) awaitResume(ctx context.Context, instance string) {
 	l.mu.Lock()
 	o := l.owners[instance]

@@ -15,14 +15,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage"
 )
 
-// A resize has three steps: the record reserves the new size beside the old one, the driver applies
-// it, and the record drops the old one. So the node never reports less than the instance may use,
-// wherever it is killed. A VM keeps both sizes until it has stopped.
+// A resize has three steps: the record reserves both sizes, the driver applies the new one, and the
+// record drops the old one. So the node never reports less than the instance may use, whenever the
+// launcher is killed. A VM keeps both sizes until it stops.
 
-// resizeLimit bounds a resize once it holds its instance, before the time scale.
+// resizeLimit is the timeout of a resize once it holds its instance, before time_scale is applied.
 const resizeLimit = 5 * time.Minute
 
-// resources are what an instance in a state takes of the node.
+// resources returns the node resources that an instance occupies in a given state.
 func (r *record) resources(state cluster.State) cluster.Resources {
 	if r.Resized != (cluster.Resources{}) && (state == cluster.Stopped || state == cluster.Exited) {
 		return r.Resized
@@ -92,7 +92,7 @@ func refusalText(err error) string {
 	return bounded(text)
 }
 
-// inOwner calls do in the goroutine of a held instance's owner, if that has the request's
+// inOwner calls do in the goroutine that owns a held instance, if the instance has the request's
 // generation.
 func (h host) inOwner(ctx context.Context, request task.Resize, do func(*owner) error) error {
 	notYet := fmt.Errorf("%w: the node has not received the instance's start yet", cluster.ErrNotFound)
@@ -122,7 +122,8 @@ func (h host) inOwner(ctx context.Context, request task.Resize, do func(*owner) 
 	}
 }
 
-// reserve takes the room for a new size at once, so that no start can take it, too.
+// reserve reserves the new size immediately, so that a concurrent start cannot take the same
+// capacity.
 func (o *owner) reserve(wanted cluster.Resources) error {
 	l, next := o.launcher, o.record
 	next.Resized = next.Resized.Max(wanted)

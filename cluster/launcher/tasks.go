@@ -21,7 +21,7 @@ type Worker interface {
 type Restored interface {
 	// Waiting lists the data that an instance has yet to adopt.
 	Waiting(instance string) ([]driver.OwnData, error)
-	// Adopt gives that data to an instance that exists and does not run.
+	// Adopt gives that data to an instance that exists and is not running.
 	Adopt(ctx context.Context, d driver.Driver, instance string) error
 	// Forget erases it.
 	Forget(instance string) error
@@ -61,7 +61,7 @@ func (l *Launcher) serveTask(ctx context.Context, ends stream.Ends) error {
 	})
 }
 
-// features are those of this program for which the node has the parts and the programs.
+// features returns the features for which the node has the necessary components and programs.
 func (c Config) features() []cluster.Feature {
 	backups, ok := c.Worker.(interface{ CanBackUp() bool })
 	lacks := map[cluster.Feature]bool{
@@ -77,7 +77,7 @@ func (c Config) hasSnapshots() bool {
 	return ok && keeper.HasSnapshots()
 }
 
-// run runs a task. Those that change an instance's record are the launcher's own.
+// run runs a task. The launcher itself handles tasks that change an instance's record.
 func (h host) run(ctx context.Context, request task.Request, report task.Report) (task.Result, error) {
 	switch {
 	case request.Resize != nil:

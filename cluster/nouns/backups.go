@@ -72,7 +72,7 @@ func lastRun(r api.Repository) cluster.BackupRun {
 	return r.Run
 }
 
-// RepositoryStatus is one word for what matters most about a repository.
+// RepositoryStatus summarizes a repository's state in one word.
 func RepositoryStatus(r api.Repository) string {
 	switch {
 	case r.State != cluster.CopyReady:
@@ -146,7 +146,7 @@ func keepRules(r *cluster.Retention) []keepRule {
 	return []keepRule{{"last", &r.Last}, {"hourly", &r.Hourly}, {"daily", &r.Daily}, {"weekly", &r.Weekly}, {"monthly", &r.Monthly}, {"yearly", &r.Yearly}}
 }
 
-// RetentionText writes a policy as ParseRetention reads it.
+// RetentionText formats a policy in the syntax of ParseRetention.
 func RetentionText(keep cluster.Retention) string {
 	var rules []string
 	for _, rule := range keepRules(&keep) {

@@ -37,7 +37,7 @@ var Deletions = Noun[api.Deletion]{
 	Remove: (*client.Client).PurgeDeletion,
 }
 
-// Undos collects what a command has deleted; pass Add to client.Client.OnUndo.
+// Undos collects the deletions of a command; pass Add to client.Client.OnUndo.
 type Undos struct {
 	Renewed bool // the command creates all of it again, under the same names
 
@@ -45,7 +45,7 @@ type Undos struct {
 	all []api.Undo
 }
 
-// Add adds one, unless it is known.
+// Add adds an undo, unless it is a duplicate.
 func (u *Undos) Add(undo api.Undo) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -57,8 +57,8 @@ func (u *Undos) Add(undo api.Undo) {
 	}
 }
 
-// Sentences say how to undo the deletions, volumes first, because instances may need them. ciao is
-// the start of the command.
+// Sentences returns instructions for undoing the deletions. Volumes come first, because instances
+// may need them. ciao is the command prefix.
 func (u *Undos) Sentences(ciao string) (lines []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// resize describes what remains of the last change of an instance's size.
+// resize describes an instance's unfinished or refused resize.
 func resize(i api.Instance) string {
 	r := i.Resize
 	var parts []string

@@ -61,7 +61,7 @@ var Restores = Noun[api.Restore]{
 	Get:  (*client.Client).Restore,
 }
 
-// ProgressText says how far a copy has come; empty if nothing is known.
+// ProgressText formats the progress of a copy; empty if it is unknown.
 func ProgressText(p cluster.CopyProgress) string {
 	switch {
 	case p.Total > 0:

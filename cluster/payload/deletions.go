@@ -22,8 +22,8 @@ func (d Disposal) Period() time.Duration {
 	return cmp.Or(d.Keep, cluster.DefaultKeepDeleted)
 }
 
-// Kept describes the own data of an instance that is in a node's trash. It includes the instance,
-// which the controller may no longer know.
+// Kept describes an instance's own data in a node's trash. It also describes the instance, which
+// the controller may no longer know.
 type Kept struct {
 	Deletion string                `cbor:"1,keyasint"` // id
 	Tenant   string                `cbor:"2,keyasint"`

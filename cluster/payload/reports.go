@@ -76,7 +76,8 @@ type Inventory struct {
 	Parts int `cbor:"5,keyasint,omitempty"`
 	// ids of the node's volumes; each part has some of them
 	Volumes []string `cbor:"6,keyasint,omitempty"`
-	// ids of deletions that the node has erased early, to make room; each part has some of them
+	// ids of deletions that the node erased early to make room; spread over the parts of an
+	// inventory
 	Evicted []string `cbor:"110,keyasint,omitempty"`
 	// the node has at least one snapshot; a task lists them
 	HasSnapshots bool `cbor:"111,keyasint,omitempty"`
@@ -110,7 +111,7 @@ type InstanceReport struct {
 	Paused bool `cbor:"31,keyasint,omitempty"`
 	// of Reason, if the start has failed or is being retried
 	Cause cluster.Cause `cbor:"70,keyasint,omitempty"`
-	// of an instance that is gone: its own data, if that is in the node's trash
+	// for a deleted instance: its own data, if that is in the node's trash
 	Kept *Kept `cbor:"110,keyasint,omitempty"`
 }
 
@@ -127,9 +128,9 @@ type VolumeReport struct {
 	// answers an order about a stray
 	Stray bool `cbor:"5,keyasint,omitempty"`
 
-	// of one that is gone: the id of its deletion, if its data is in the node's trash
+	// for a deleted volume: the id of its deletion, if its data is in the node's trash
 	Kept string `cbor:"110,keyasint,omitempty"`
-	// of a kept stray, if the node knows them: its tenant and description
+	// for a stray in the trash: its tenant and description, if the node knows them
 	Tenant string  `cbor:"111,keyasint,omitempty"`
 	Was    *Volume `cbor:"112,keyasint,omitempty"`
 }

@@ -11,7 +11,7 @@ type Remains struct {
 	Files []RemainingFile
 }
 
-// RemainingFile is a file or directory of the node, and what it is to its Remains.
+// RemainingFile is a file or directory on the node, with its role in a Remains.
 type RemainingFile struct {
 	Path string
 	Kind RemainingKind

@@ -68,7 +68,7 @@ type Fencer interface {
 
 // Grower is a driver that can enlarge its volumes.
 type Grower interface {
-	// Grow gives a disk that no instance has open at least a size. It does nothing to files. A
-	// volume that does not exist is cluster.ErrNotFound.
+	// Grow enlarges a disk that no instance has open to at least the given size. It does nothing to
+	// a directory volume, and returns cluster.ErrNotFound if the volume does not exist.
 	Grow(ctx context.Context, id string, mib int64) error
 }

@@ -54,7 +54,7 @@ type dataCopy struct {
 	Reason         string
 	Progress       cluster.CopyProgress
 	Parts          []cluster.Part
-	Time           time.Time // of its data, or until that is known of its creation
+	Time           time.Time // when it was taken, or created if that is not known yet
 	Of             subject
 }
 
@@ -81,7 +81,7 @@ func (c dataCopy) holds(s subject) bool {
 		s.Kind == "volume" && slices.ContainsFunc(c.Parts, func(p cluster.Part) bool { return p.Volume == s.ID || p.Name == s.Name })
 }
 
-// subject is an instance or a volume, as something that has data.
+// subject is an instance or a volume whose data can be copied.
 type subject struct {
 	Kind, ID, Name string
 	Empty          bool   // it has no data yet

@@ -137,7 +137,7 @@ func TestCreateFromASnapshot(t *testing.T) {
 	d.press(d.follow(question, "New instance"), "Create instance", "name", "twin").Expect(t, 200, `href="/t/blue/instances/twin"`)
 	d.expect("twin-data", "monday")
 
-	// An open question does not affect a later instance of the same name.
+	// A confirmation that was left open does not affect a later instance of the same name.
 	db := made(d.Client.DeleteInstance(t.Context(), "db"))(t)
 	d.c.Until("db is gone", func() bool { return !instanceExists(t, d.Client, db.ID) })
 	d.Get(question.Path).Expect(t, 200, "no longer exists")

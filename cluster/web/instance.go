@@ -67,9 +67,9 @@ type instanceData struct {
 	Ports      []nouns.PortRange
 	SSH        string
 	Volumes    []api.Volume
-	LocalData  string       // what it has on no volume
+	LocalData  string       // its data outside volumes
 	KeptFor    string       // after a deletion; empty if it is not kept
-	Resize     string       // what remains of the last change of its size
+	Resize     string       // the status of its last resize
 	Restore    *api.Restore // that it waits for
 	Discarded  *api.Event
 	Attachable []api.Volume

@@ -19,12 +19,12 @@ var localData = map[string]string{
 	api.LocalUnreported:   "any data directories (`VOLUME`) of its image that are on no volume",
 }
 
-// dataFate says in prose what becomes of data.
+// dataFate describes in prose what happens to data.
 type dataFate struct {
 	Lost, Undeletable, Kept []string
 }
 
-// forUpTo words how long the controller would keep deleted data.
+// forUpTo formats how long the controller would keep deleted data.
 func forUpTo(kept cluster.Duration) string { return "for up to " + span(time.Duration(kept)) }
 
 // dataOfDeletion lists the data that is deleted with instances, and the volumes that outlive them.

@@ -30,7 +30,7 @@ type nounPages[T any] struct {
 
 	columns string   // of the list; the default is the noun's without id
 	watch   []string // types of changes besides the noun's own
-	tabs    []string // the lists that share its entry of the navigation, which is the first
+	tabs    []string // the lists that share its navigation entry, which leads to the first
 
 	progress func(item T) cluster.CopyProgress // shown below its state
 

@@ -143,7 +143,8 @@ func repositorySettings(r *request) (s api.RepositorySettings, err error) {
 	return s, err
 }
 
-// createRepository has a generated password only in its response, so there is no redirect.
+// createRepository renders its result without a redirect, because a generated password appears only
+// in this response.
 func createRepository(r *request) (outcome, error) {
 	settings, err := repositorySettings(r)
 	if err != nil {

@@ -33,7 +33,7 @@ var restorePages = nounPages[api.Restore]{
 	more:     func(r *request, restore api.Restore) (any, error) { return r.targetsOf(restore) },
 }
 
-// restoresBySource calls restores after their sources, because they have no names.
+// restoresBySource labels restores by their sources, because they have no names.
 func restoresBySource() nouns.Noun[api.Restore] {
 	n := nouns.Restores
 	n.Name = func(r api.Restore) string { return cmp.Or(r.From, "deleted data") }
@@ -97,7 +97,7 @@ func (r *request) rollBack(kind, ref string, wanted api.Rollback) (outcome, erro
 	return r.restoring(restore.ID), err
 }
 
-// restoring leads to the page of a restore, which has its progress and its warnings.
+// restoring redirects to a restore's page, which shows its progress and warnings.
 func (r *request) restoring(id string) outcome {
 	return outcome{to: r.Path("restores", id), notice: "The restore has begun."}
 }
@@ -105,7 +105,7 @@ func (r *request) restoring(id string) outcome {
 // A source is "snapshot" or "backup". Its methods are the forms that restore one.
 type source string
 
-// ref is what the API takes for the copy that the address names.
+// ref returns the API's reference to the copy that the URL names.
 func (s source) ref(r *request) string { return string(s) + "/" + r.PathValue("ref") }
 
 // restoreForm is the data of restore-copy.html.
@@ -118,7 +118,8 @@ type restoreForm struct {
 	Parts  []string // that can become a volume
 }
 
-// form prepares a tab, whose command complete returns. The copy's name goes after its last word.
+// form prepares one tab of the form. complete returns the tab's command, to which the copy's name
+// is appended.
 func (s source) form(r *request, into, operation string, complete func(*restoreForm) ([]string, error)) (page, error) {
 	if err := r.need(operation); err != nil {
 		return page{}, err
@@ -166,8 +167,8 @@ func rollbackTarget(r *request) (kind, ref string) {
 	return "instance", r.text("instance")
 }
 
-// rollbackForm asks for the target of the link, or else for what has the original's name now. It
-// posts that target's id, so that a later one of the same name is not affected.
+// rollbackForm confirms a rollback of the link's target, or else of the current holder of the
+// original's name. It posts the target's id, so that a later one of the same name is not affected.
 func (s source) rollbackForm(r *request) (page, error) {
 	return s.form(r, "rollback", "rollback-volume", func(f *restoreForm) (words []string, err error) {
 		kind, ref := rollbackTarget(r)

@@ -1,6 +1,6 @@
-// Package sorting sorts slices of structs. Package slices compiles its whole algorithm for each
-// element type, about 20 KiB each time; these functions share one copy. Use slices for basic types
-// and in hot paths, because each call here allocates.
+// Package sorting sorts slices of structs with less binary size. Package slices instantiates its
+// whole algorithm for each element type, at about 20 KiB each; these functions share one copy. Use
+// slices for basic types and in hot paths, because each call here allocates.
 package sorting
 
 import (

@@ -124,8 +124,8 @@ func (d dataCluster) snapshot(took *medians, prefix string, v api.Volume) {
 	require.NoError(d, d.tenant.DeleteSnapshots(d.Context()))
 }
 
-// cost records how long a function takes, the CPU time of all daemons, their programs and the VMs
-// meanwhile, and the launcher's peak of resident memory.
+// cost records a function's duration, the CPU time of all daemons, their child processes and the
+// VMs, and the launcher's peak resident memory.
 func (d dataCluster) cost(took *medians, name string, do func()) {
 	launcher := fmt.Sprint("/proc/", machinetest.Find(d, machinetest.Words("ciao", "run", "launcher"))[0].PID)
 	all := machinetest.Find(d, func(p machinetest.Process) bool {
@@ -149,8 +149,8 @@ func (d dataCluster) cost(took *medians, name string, do func()) {
 	took.add(name+"-launcher-MiB", mebibytes(kib<<10))
 }
 
-// repositories are one of the cluster and one for bare restic. They have the same key and chunker,
-// because restic calibrates the cost of a new key to the machine's load.
+// repositories holds one repository for the cluster and one for bare restic. They share a key and
+// chunker parameters, because restic calibrates the cost of a new key to the machine's load.
 type repositories struct {
 	dataCluster
 	ours      api.Repository

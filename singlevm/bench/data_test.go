@@ -22,7 +22,7 @@ import (
 const (
 	fileBytes = 16 << 10
 	manyFiles = 20_000
-	// repeats is how often a round measures what takes less than a second.
+	// repeats is how often a round measures operations that take less than a second.
 	repeats = 7
 )
 
@@ -171,7 +171,7 @@ func (d dataCluster) deletion(alsoPurge bool) {
 func timeDeletion(ctx context.Context, tb testing.TB, tenant *client.Client, v api.Volume) float64 {
 	begun := time.Now()
 	require.NoError(tb, tenant.DeleteVolume(ctx, v.ID))
-	for { // AwaitNoVolume looks too rarely
+	for { // AwaitNoVolume polls too slowly
 		_, err := tenant.Volume(ctx, v.ID)
 		if errors.Is(err, cluster.ErrNotFound) {
 			return time.Since(begun).Seconds()

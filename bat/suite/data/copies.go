@@ -54,7 +54,7 @@ func backup(ctx context.Context, t *bat.T) {
 	db.named(ctx, "db").has(ctx, "monday", "from the backup")
 }
 
-// backUp creates the repository safe in a directory, and returns its first backup.
+// backUp creates a directory repository named safe, and returns its first backup.
 func (s store) backUp(ctx context.Context, directory string) api.Backup {
 	password := s.t.File("password", []byte(s.t.Name("password")))
 	s.ciao(ctx, "create", "repository", "safe", directory, "--password-file", password)

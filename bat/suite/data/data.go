@@ -1,4 +1,4 @@
-// Package data tests what protects data: snapshots, backups, undeleting, and resizing.
+// Package data tests snapshots, backups, undelete and resizing.
 package data
 
 import (

@@ -12,8 +12,8 @@ import (
 
 const volumeMiB = 4
 
-// store is an instance of the test's kind that keeps a word on its volume and, if it is a VM, also
-// on its root disk.
+// store is an instance of the test's kind that stores a marker word on its volume and, if it is a
+// VM, also on its root disk.
 type store struct {
 	api.Instance
 	t      *bat.T
@@ -35,7 +35,7 @@ func newStore(ctx context.Context, t *bat.T, word string) store {
 	return s
 }
 
-// named returns the tenant's instance with a name, once it is active.
+// named waits until the tenant's instance with the given name is active, and returns it.
 func (s store) named(ctx context.Context, name string) store {
 	s.Instance = s.tenant.Active(ctx, []api.Instance{s.tenant.Get(ctx, name)})[0]
 	return s
@@ -71,7 +71,7 @@ func (s store) write(ctx context.Context, word string) {
 	s.run(ctx, script)
 }
 
-// has ends the test unless the instance has the word everywhere.
+// has stops the test unless every copy of the marker equals word.
 func (s store) has(ctx context.Context, word, when string) {
 	for _, file := range s.files() {
 		if got := s.run(ctx, "head -c 32 "+file+" | head -n 1"); got != word {
@@ -80,7 +80,7 @@ func (s store) has(ctx context.Context, word, when string) {
 	}
 }
 
-// undisturbed fails the test if the instance has been started again.
+// undisturbed fails the test if the instance has restarted.
 func (s store) undisturbed(ctx context.Context, by string) {
 	if now := s.tenant.Get(ctx, s.ID); now.State != cluster.Active || now.Restarts != s.Restarts || !now.Changed.Equal(s.Changed) {
 		s.t.Errorf("%s has disturbed the instance: it is %s since %s, after %d restarts", by, now.State, now.Changed, now.Restarts)

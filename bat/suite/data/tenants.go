@@ -68,7 +68,7 @@ func newStranger(ctx context.Context, t *bat.T) stranger {
 	return stranger{tenant.User(ctx), t}
 }
 
-// misses fails the test unless a command does not find ref.
+// misses checks that a command reports ref as not found.
 func (s stranger) misses(ctx context.Context, ref string, args ...string) {
 	s.t.CiaoAs(ctx, s.User, args...).Refuses(s.t, strings.Join(args, " "), 3, ref)
 }

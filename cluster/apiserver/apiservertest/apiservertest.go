@@ -54,7 +54,7 @@ type API struct {
 	Controller *controller.Controller
 	Users      *user.Directory
 	Authority  *certs.Authority
-	// Repositories are those that the nodes of NewCluster back up to.
+	// Repositories holds the backups that the nodes of NewCluster make.
 	Repositories backuptest.Storage
 
 	directory string

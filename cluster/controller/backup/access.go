@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/task"
 )
 
-// Credentials open a bucket.
+// Credentials authenticate to an S3 server.
 type Credentials struct {
 	AccessKeyID, SecretAccessKey, SessionToken, Region string
 }
@@ -24,7 +24,7 @@ const (
 	maxCA         = 32 << 10
 )
 
-// Access returns the secrets of a repository after the change. Its errors quote none.
+// Access applies the settings to a repository's secrets. Its errors never contain a secret.
 func (s Settings) Access(a task.Access, where address.Address) (task.Access, error) {
 	a.Password, a.CA = *cmp.Or(s.Password, &a.Password), *cmp.Or(s.CA, &a.CA)
 	if c := s.Credentials; c != nil {
@@ -32,7 +32,7 @@ func (s Settings) Access(a task.Access, where address.Address) (task.Access, err
 	}
 	var problems cluster.Problems
 	problems.AddIf(a.Password == "", "password", "is missing")
-	// restic trims a password file, so it could not open the repository with any other password.
+	// restic trims white space from a password file, so such a password could never be used.
 	problems.AddIf(len(a.Password) > maxPassword || a.Password != strings.TrimSpace(a.Password) || strings.ContainsFunc(a.Password, unicode.IsControl),
 		"password", "must be one line of at most %d bytes, without spaces at either end", maxPassword)
 	all := a.AccessKeyID + a.SecretAccessKey + a.SessionToken + a.Region
@@ -51,7 +51,8 @@ func (s Settings) Access(a task.Access, where address.Address) (task.Access, err
 	return a, problems.Err()
 }
 
-// certificatesIn leaves out all else that a PEM file holds, such as a private key.
+// certificatesIn returns only the certificates of a PEM file, dropping private keys and other
+// blocks.
 func certificatesIn(text string) string {
 	var kept strings.Builder
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
@@ -62,8 +63,8 @@ func certificatesIn(text string) string {
 	return kept.String()
 }
 
-// hide removes secrets from a node's text, which may quote restic or a server. A very short one
-// would only garble the text, and be given away by that.
+// hide redacts secrets from text that a node sent, which may quote restic or a server. Very short
+// secrets are skipped: replacing them would garble the text and reveal them.
 func hide(text string, a task.Access) string {
 	for _, secret := range []string{a.SessionToken, a.SecretAccessKey, a.Password, a.AccessKeyID} {
 		if len(secret) >= 8 {
@@ -73,7 +74,7 @@ func hide(text string, a task.Access) string {
 	return text
 }
 
-// conceal is hide for an error, which keeps its class.
+// conceal is hide for an error. It preserves the error's class.
 func conceal(err error, a task.Access) error {
 	if err == nil {
 		return nil

@@ -18,11 +18,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-// originOf is the id of a backup in its repository.
 // OriginOf returns the id that a backup has in its repository.
 func OriginOf(b cluster.Backup) string { return cmp.Or(b.Origin, b.ID) }
 
-// index makes a repository's rows match its manifests. No backup of it is running.
+// index synchronizes the backup rows of a repository with its manifests. No backup to it may be
+// running.
 func (r *runner) index(ctx context.Context, repository cluster.Repository) error {
 	request, known := task.Maintain{List: true}, map[string]cluster.Backup{}
 	for b := range state.Backups.By(r.env.Store.Latest(), state.ByRepository, repository.ID) {
@@ -37,7 +37,7 @@ func (r *runner) index(ctx context.Context, repository cluster.Repository) error
 	if err := r.yield(ctx, repository.ID, result.Manifests); err != nil {
 		return err
 	}
-	// If the tenant's bound leaves some out, it should be the oldest.
+	// Newest first, so that only the oldest are dropped if the tenant reaches its limit.
 	sorting.SortStable(result.Manifests, func(a, b task.Manifest) int { return b.Taken.Compare(a.Taken) })
 	listed := map[string]bool{}
 	var warnings []string
@@ -67,14 +67,14 @@ func (r *runner) index(ctx context.Context, repository cluster.Repository) error
 		if now.Warnings = Abridge(warnings); now.State == cluster.CopyPending {
 			now.State = cluster.CopyReady
 		}
-		if now.Claimed.Equal(repository.Claimed) { // a take-over meanwhile needs a later listing
+		if now.Claimed.Equal(repository.Claimed) { // otherwise it was taken over meanwhile, and must be listed again
 			now.Indexed = time.Now().UTC()
 		}
 		return happened
 	})
 }
 
-// yield makes a repository read-only if it has a backup of a cluster that took it over later.
+// yield makes a repository read-only if it holds a backup from a cluster with a later claim.
 func (r *runner) yield(ctx context.Context, id string, manifests []task.Manifest) error {
 	return r.change(ctx, id, func(now *cluster.Repository) cluster.Event {
 		later := func(m task.Manifest) bool {
@@ -132,7 +132,7 @@ func addManifest(tx store.Tx, id string, m task.Manifest) error {
 	if err != nil {
 		return err
 	}
-	// Its node may have finished it after the controller gave up.
+	// The node may have finished the backup after the controller gave up on it.
 	if failed := state.Backups.Peek(tx, m.ID); failed != nil && failed.Repository == id && failed.State == cluster.CopyFailed {
 		if err := state.Backups.Remove(tx, *failed); err != nil {
 			return err

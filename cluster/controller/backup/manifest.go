@@ -17,9 +17,9 @@ const maxParts = 2 * cluster.MaxMountsPerInstance
 
 var snapshotID = lazyregexp.New(`^[0-9a-f]{8,64}$`)
 
-// backupIn validates a manifest, which anybody may have written, and returns its backup for a
-// tenant. It copies only the fields that describe data and workloads. An id that the tenant does
-// not own is replaced, so that the backup is never taken for one of another tenant's rows.
+// backupIn validates an untrusted manifest, and converts it to a backup of the tenant. It copies
+// only the fields that describe data and workloads. Ids that the tenant does not own are replaced,
+// so that the backup can never refer to another tenant's rows.
 func backupIn(m task.Manifest, tenant string, owns func(id string) bool) (cluster.Backup, error) {
 	switch {
 	case m.Version > task.ManifestVersion:

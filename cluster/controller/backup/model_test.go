@@ -67,7 +67,7 @@ func (m *model) play() {
 		m.act()
 		m.pass([]time.Duration{1, 1, time.Second, taskTime, time.Minute}[m.random.IntN(5)])
 	}
-	// Without faults, everything comes to rest.
+	// Without faults, the system converges.
 	m.failing.Store(false)
 	m.node("a", cluster.NodeReady)
 	m.node("b", cluster.NodeReady)
@@ -183,7 +183,7 @@ func (m *model) observe(commits <-chan store.Commit) {
 	}
 }
 
-// checkNotNewest checks that a volume that exists has a later backup than one that retention took.
+// checkNotNewest checks that retention never deletes the newest backup of an existing volume.
 func (m *model) checkNotNewest(gone cluster.Backup) {
 	if _, requested := m.deleted.Load(gone.ID); requested {
 		return

@@ -1,10 +1,11 @@
-// Package backup has the use cases of tenants' repositories and backups, and their control loop.
-// Start reading at [plan].
+// Package backup implements tenants' repositories and backups: the use cases and their control
+// loop. Start reading at [plan].
 //
-// A repository does one thing at a time: a run, whose backups are tasks on the nodes that have the
-// data, or a chore, which is a task on any node. All progress is in rows, and every task can be
-// repeated, so a new leader continues where the last one ended. A run succeeds only if it has
-// covered everything, and nothing is deleted from a repository that another cluster has claimed.
+// A repository does one thing at a time: a backup run, whose tasks run on the nodes that have the
+// data, or a maintenance chore, which runs on any node. All progress is stored in rows and every
+// task is idempotent, so a new leader continues where the last one stopped. A run succeeds only if
+// it has covered everything, and nothing is deleted from a repository that another cluster has
+// claimed.
 package backup
 
 import (
@@ -19,13 +20,14 @@ import (
 )
 
 const (
-	// A run queues only as many backups as its tenant may run, so that their subjects are current.
+	// A run queues no more backups than its tenant may run at once, so their subjects do not go
+	// stale.
 	maxQueued        = 8
 	maxQueuedPerNode = 2
 
-	// patience is how long a run waits for a node that is away, or a subject that is changing.
+	// patience is how long a run waits for a disconnected node, or for a subject that is changing.
 	patience = time.Minute
-	// recheck is how often it looks at them meanwhile.
+	// recheck is the polling interval during that wait.
 	recheck = 2 * time.Second
 
 	maxMissed = 10 // subjects that a run names
@@ -35,7 +37,7 @@ const (
 	WeeklyPercent = 5
 )
 
-// situation is all that the next step of a repository depends on.
+// situation is the input of plan for one repository.
 type situation struct {
 	repository cluster.Repository
 	backups    []cluster.Backup
@@ -45,12 +47,12 @@ type situation struct {
 	unsettled  bool
 	now        time.Time
 	batch      int // the most backups that a step may change
-	// why the store has refused a subject's backup, by its id; the empty id stands for all
+	// by subject id, why the store refused to add its backup; the empty id applies to all subjects
 	refused map[string]string
 }
 
-// step is the rows to write next. One that writes nothing may have a chore, or a time to plan
-// again.
+// step holds the rows to write next. A step without writes may instead have a chore, or a time to
+// plan again.
 type step struct {
 	repository  *cluster.Repository
 	forget      bool            // remove the repository's row
@@ -77,7 +79,7 @@ const (
 	verifyAll  chore = "verify its data"
 )
 
-// plan says what a repository needs next. It is pure.
+// plan returns a repository's next step. It is pure.
 func plan(s situation) step {
 	r := s.repository
 	switch {
@@ -113,7 +115,7 @@ func plan(s situation) step {
 	return step{at: earlier(next, maintenance.at)}
 }
 
-// chore is that of the plan. It needs no inventory.
+// chore returns the chore that is due, if any. It does not need the inventory.
 func (s situation) chore() chore {
 	if run := s.repository.Run; run.Unfinished() && !run.Started.IsZero() {
 		return ""
@@ -124,7 +126,7 @@ func (s situation) chore() chore {
 // maintenance returns the chore that is due, or the time of the next one.
 func (s situation) maintenance() (next step) {
 	r := s.repository
-	// Restores take no lock, and are more urgent than all that needs one.
+	// Restores take no restic lock, so operations that lock the repository wait for them.
 	writable := !r.ReadOnly && !s.reading
 	if r.Verifying && !s.reading {
 		return step{chore: verifyAll}
@@ -156,7 +158,8 @@ func (s situation) maintenance() (next step) {
 	return next
 }
 
-// after returns the end of a wait, which is now if the clock has been set back past its beginning.
+// after returns when a wait ends. It returns now if the clock was set back to well before the wait
+// began.
 func (s situation) after(begun time.Time, wait time.Duration) time.Time {
 	if begun.Sub(s.now) > wait {
 		return s.now
@@ -232,8 +235,8 @@ func (s situation) backupOf(c candidate) *cluster.Backup {
 	}
 }
 
-// Unreliable is what every run to a damaged repository misses: restic does not store data again
-// that its index lists, even if that data is corrupt.
+// Unreliable is added to the misses of every run to a damaged repository, because restic does not
+// upload data that its index already lists, even if that data is corrupt.
 const Unreliable = "a reliable copy: the repository is damaged, and new backups may share its damaged data; create a new repository, and back up to it"
 
 // finish applies retention, and then records the run's result.
@@ -269,8 +272,7 @@ func (s situation) finish(r cluster.Repository, missed []string) step {
 	return step{repository: &r, event: Event(r, cluster.Error, "BackupIncomplete", message)}
 }
 
-// abridge keeps the first lines, and counts the others.
-// Abridge keeps the first lines, and counts the others.
+// Abridge keeps the first few lines, and replaces the rest with their count.
 func Abridge(lines []string) []string {
 	if len(lines) <= maxMissed {
 		return lines

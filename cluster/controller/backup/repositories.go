@@ -25,17 +25,17 @@ type Vault interface {
 	OpenRepository(cluster.Repository) (task.Repository, error)
 }
 
-// Manager has the use cases of tenants' repositories that need more than one transaction.
+// Manager implements the use cases of tenants' repositories that need several transactions.
 type Manager struct {
 	Store store.Store
 	Vault Vault
 	Tasks task.Runner
 }
 
-// A Precondition may refuse to change a repository as it is found.
+// A Precondition inspects a repository before a change, and may refuse the change.
 type Precondition func(cluster.Repository) error
 
-// Settings are the parts of a repository that can change. Nil leaves one as it is.
+// Settings are a repository's mutable settings. Nil fields are unchanged.
 type Settings struct {
 	Password    *string
 	Credentials *Credentials
@@ -98,7 +98,7 @@ func (m *Manager) Create(ctx context.Context, r cluster.Repository, settings Set
 	if r.State, r.ReadOnly = cluster.CopyPending, true; initialized {
 		what, r.State, r.ReadOnly, r.Claimed, r.Indexed = "initialized", cluster.CopyReady, false, now, now
 	}
-	// A caller that has left must not leave an initialized repository without its row.
+	// Ignore cancellation, so that an initialized repository always gets its row.
 	return r, m.update(context.WithoutCancel(ctx), func(tx store.Tx) error {
 		return cmp.Or(add(tx), ClaimAddress(tx, r), state.PutEvent(tx, Event(r, cluster.Info, "RepositoryCreated", "was "+what+".")))
 	})
@@ -140,7 +140,8 @@ func (m *Manager) Update(ctx context.Context, scope, ref string, settings Settin
 	return r, err
 }
 
-// reseal returns the sealed result of new secrets that open the repository; nil if there are none.
+// reseal checks that new secrets open the repository, and returns them encrypted. It returns nil if
+// the settings have no secrets.
 func (m *Manager) reseal(ctx context.Context, r cluster.Repository, settings Settings) ([]byte, error) {
 	if settings.Password == nil && settings.Credentials == nil && settings.CA == nil {
 		return nil, nil
@@ -159,14 +160,14 @@ func (m *Manager) reseal(ctx context.Context, r cluster.Repository, settings Set
 	return r.Sealed, err
 }
 
-// TakeOver makes a repository writable. Its manifests are listed again, and scheduled times that
-// have passed are not made up.
+// TakeOver makes a repository writable. Its manifests are listed again, and missed scheduled runs
+// are skipped.
 func TakeOver(r *cluster.Repository) {
 	now := time.Now().UTC()
 	r.ReadOnly, r.Claimed, r.Scheduled, r.Indexed, r.Retry = false, now, now, time.Time{}, time.Time{}
 }
 
-// Delete removes a repository and the index of its backups, and nothing at its address.
+// Delete removes the rows of a repository and its backups. The stored data is not deleted.
 func (m *Manager) Delete(ctx context.Context, scope, ref string, check Precondition) error {
 	var r cluster.Repository
 	ctx = store.MakingRoom(ctx)
@@ -205,7 +206,7 @@ func (m *Manager) probe(ctx context.Context, r cluster.Repository, initialize bo
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	opened.ReadOnly = !initialize
-	// With one key, a tenant has one probe at a time on each node.
+	// The shared key limits a tenant to one probe at a time on each node.
 	request := task.Request{Key: "probe/" + r.Tenant, Tenant: r.Tenant, Maintain: &task.Maintain{Repository: opened, Init: initialize}}
 	result, err := m.Tasks(ctx, node.ID, request, nil)
 	if err != nil && ctx.Err() != nil {
@@ -236,7 +237,7 @@ func CheckOwn(r cluster.Repository) error {
 	return nil
 }
 
-// CheckSettled refuses to work on repositories while the store is a restored one.
+// CheckSettled refuses changes to repositories until a restored store is settled.
 func CheckSettled(r store.Reader) error {
 	if state.Restored(r) {
 		return state.Conflictf("the store was restored, so repositories are left alone until an operator runs `ciao store settle`")
@@ -282,7 +283,7 @@ func describe(r cluster.Repository, tenant string) string {
 	return "repository " + r.Name
 }
 
-// Event is an event whose message has a repository as its subject.
+// Event returns an event with the message "Repository NAME " + what.
 func Event(r cluster.Repository, severity cluster.Severity, reason, what string) cluster.Event {
 	return cluster.Event{Severity: severity, Tenant: r.Tenant, Reason: reason, Message: "Repository " + r.Name + " " + what}
 }

@@ -94,7 +94,7 @@ func TestAttachAndTakeOver(t *testing.T) {
 		second.check(second.tasks(func(r task.Request) bool { return r.Backup != nil }) == 0 && second.Health().Overdue == 1, "it wrote, or is silent about not doing so")
 		second.check(first.stored() == 3 && len(second.backups()) == 3 && time.Since(second.backups()[0].Taken) < 5*time.Hour, "its list is not current")
 
-		// Once the second has written, the first deletes nothing more.
+		// Once the second cluster has written a backup, the first deletes nothing more.
 		_, err := second.Update(first.t.Context(), red, "offsite", Settings{Keep: &cluster.Retention{}}, true, anyVersion)
 		require.NoError(first.t, err)
 		second.run()

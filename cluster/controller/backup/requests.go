@@ -12,11 +12,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// A transaction that is passed to a use case must have read the row by its key, and must fail after
-// an error.
+// The transaction passed to these functions must have read the row by its key, and must be aborted
+// after an error.
 
-// Request asks for a run that covers the instances and volumes with the given ids, or all.
-// ErrConflict: a run is unfinished, the repository is read-only, or the store is not settled.
+// Request requests a run for the instances and volumes with the given ids, or for all. It returns
+// ErrConflict if a run is unfinished, the repository is read-only, or the store is not settled.
 func Request(tx store.Tx, r *cluster.Repository, only []string) error {
 	switch {
 	case r.ReadOnly:
@@ -36,7 +36,7 @@ func readOnly(r cluster.Repository) error {
 	return state.Conflictf("repository %s is read-only, because another cluster may write to it; if none does, run `ciao update repository %[1]s --take-over`", r.Name)
 }
 
-// Verify asks to read and check all data of a repository.
+// Verify requests a verification of all data in a repository.
 func Verify(tx store.Tx, r *cluster.Repository) error {
 	r.Verifying = true
 	return cmp.Or(CheckSettled(tx), state.Repositories.Put(tx, *r))

@@ -20,7 +20,8 @@ type rule struct {
 	name   string
 	count  int
 	length time.Duration // of the longest period
-	// period numbers the period of a time; nil gives each backup its own
+	// period returns a key for the period that contains a time; nil makes each backup its own
+	// period
 	period func(time.Time) int
 }
 
@@ -35,8 +36,8 @@ func rulesOf(keep cluster.Retention) []rule {
 	}
 }
 
-// Kept says for each time of a series, the newest first, whether a policy keeps its backup, as
-// `restic forget` would. The newest is always kept. An empty zone is UTC.
+// Kept reports which backups of a series a policy keeps, as `restic forget` would. times are sorted
+// newest first, and the newest is always kept. An empty zone is UTC.
 func Kept(keep cluster.Retention, zone string, times []time.Time) []bool {
 	location, err := time.LoadLocation(zone)
 	if err != nil || keep == (cluster.Retention{}) {
@@ -58,8 +59,8 @@ func keptIn(keep cluster.Retention, zone *time.Location, times []time.Time) []bo
 	return kept
 }
 
-// outlived reports whether the longest period of a policy, and at least a day, has passed. A policy
-// without periods is never outlived.
+// outlived reports whether the longest period of a policy, and at least a day, has passed. It is
+// always false for a policy without periods.
 func outlived(keep cluster.Retention, passed time.Duration) bool {
 	var hours float64 // a Duration cannot hold 10,000 years
 	for _, rule := range rulesOf(keep) {
@@ -68,8 +69,9 @@ func outlived(keep cluster.Retention, passed time.Duration) bool {
 	return hours > 0 && passed.Hours() >= max(hours, 24)
 }
 
-// A backup is in the series of its instance and in that of each of its volumes, so a volume keeps
-// its history when it changes hands. Service members and named volumes are known by their names.
+// Retention applies per series. A backup belongs to the series of its instance and of each of its
+// volumes, so a volume keeps its history when it moves to another instance. Service members and
+// named volumes are identified by name.
 
 func instanceSeries(i cluster.Instance) string {
 	if i.Service != "" {
@@ -92,8 +94,8 @@ func seriesOf(b cluster.Backup) (series []string) {
 	return series
 }
 
-// retain returns the backups that retention changes, the oldest first. Those that no series keeps
-// are deleting, and the newest of a series records when its subject was found deleted.
+// retain returns the backups that retention changes, oldest first. Backups that no series keeps are
+// marked as deleting. The newest of a series records when its subject was first found deleted.
 func (s situation) retain() (changed []cluster.Backup) {
 	r := s.repository
 	zone, err := time.LoadLocation(r.TimeZone)
@@ -101,7 +103,7 @@ func (s situation) retain() (changed []cluster.Backup) {
 	if err != nil || r.Keep == (cluster.Retention{}) || r.Parent != "" || r.ReadOnly || r.Damage != "" || r.Indexed.IsZero() {
 		return nil
 	}
-	// A backup from a clock that was ahead must not displace those that follow it.
+	// Skip backups dated in the future, so that they cannot displace later ones.
 	ready := slices.DeleteFunc(slices.Clone(s.backups), func(b cluster.Backup) bool { return b.State != cluster.CopyReady || b.Taken.After(s.now) })
 	sorting.Sort(ready, func(a, b cluster.Backup) int { return cmp.Or(b.Taken.Compare(a.Taken), cmp.Compare(b.ID, a.ID)) })
 	members := map[string][]int{} // indexes into ready, by series

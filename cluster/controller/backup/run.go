@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// Timers follow the monotonic clock, and schedules the wall clock.
+	// Timers use the monotonic clock but schedules use the wall clock, so sleeps are capped.
 	longestSleep = time.Minute
-	// longestRest is how long a repository goes without a plan.
+	// longestRest is the longest interval between two plans for a repository.
 	longestRest = 6 * time.Hour
 	batchSize   = 32
 )
 
-// Run is the loop. It leaves the operator's repositories alone.
+// Run is the control loop. It skips cluster repositories; see package clusterbackup.
 func Run(ctx context.Context, env loop.Env) error {
 	ctx = store.MakingRoom(ctx) // backups must go on while the store's disk is full
 	r := &runner{env: env, calls: loop.NewCalls(env), notes: map[string]*note{}}
@@ -38,12 +38,12 @@ type runner struct {
 	env   loop.Env
 	calls *loop.Calls
 	notes map[string]*note // by repository
-	// A cancelled task may still be ending, so backups share a repository's semaphore, and
-	// maintenance takes all of it.
+	// A cancelled task may still be running, so each repository has a semaphore: a backup takes one
+	// unit, and maintenance takes all.
 	inUse sync.Map // *semaphore.Weighted, by repository
 }
 
-// note is what the loop remembers of a repository, so that a round plans only those that changed.
+// note caches a repository's last plan, so that a round plans only the repositories that changed.
 type note struct {
 	seen    summary
 	chore   chore
@@ -124,8 +124,8 @@ func (r *runner) step(ctx context.Context, id string, n *note) {
 	}
 }
 
-// advance takes the next step of a repository. If the store refuses a backup, that is noted in
-// refused, and the step is returned as if it had been taken.
+// advance executes the next step of a repository. If the store refuses to add a backup, advance
+// records that in refused, and returns the step without an error.
 func advance(ctx context.Context, db store.Store, id string, refused map[string]string) (next step, err error) {
 	for _, batch := range []int{batchSize, 1} {
 		_, err = db.Update(ctx, func(tx store.Tx) error {
@@ -156,7 +156,7 @@ func advance(ctx context.Context, db store.Store, id string, refused map[string]
 	return next, nil
 }
 
-// situationOf leaves out the inventory.
+// situationOf reads a repository's situation, except for the inventory.
 func situationOf(r store.Reader, id string) (s situation, found bool) {
 	repository, err := state.Repositories.Get(r, id)
 	if err != nil {

@@ -18,15 +18,15 @@ func scheduleOf(r cluster.Repository) (schedule.Schedule, bool) {
 	return times, err == nil // Validate has checked it
 }
 
-// Due returns the latest scheduled time that has passed without a run, or else the next one; either
-// may be zero. Whoever requests the run sets Scheduled to due.
+// Due returns the latest scheduled time that has passed without a run, or else the next scheduled
+// time. Either may be zero. The caller that requests the run must set Scheduled to due.
 func Due(r cluster.Repository, now time.Time) (due, next time.Time) {
 	times, ok := scheduleOf(r)
 	if !ok || r.ReadOnly {
 		return due, next
 	}
 	since := cmp.Or(r.Scheduled, r.Created)
-	if since.Sub(now) > time.Hour { // the clock was set back, and an extra backup harms less than a gap
+	if since.Sub(now) > time.Hour { // the clock was set back; an extra backup is better than a gap
 		return now, next
 	}
 	if due = times.Latest(since, now); !due.IsZero() {
@@ -77,8 +77,8 @@ func (m *Manager) Health() (h Health) {
 	return h
 }
 
-// BackedUp returns the instant of a volume's newest backup outside damaged repositories, or the
-// zero time.
+// BackedUp returns the time of a volume's newest backup in an undamaged repository, or the zero
+// time.
 func (m *Manager) BackedUp(v cluster.Volume) (newest time.Time) {
 	for b := range state.Backups.By(m.Store.Latest(), state.ByOriginal, v.ID) {
 		if b.State == cluster.CopyReady && b.Tenant == v.Tenant && holds(b, v.ID) && m.RepositoryOf(b).Damage == "" {

@@ -16,7 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-// inventory is what a tenant has, and the nodes that it may be on.
+// inventory holds a tenant's instances and volumes, and the cluster's nodes.
 type inventory struct {
 	instances map[string]cluster.Instance // by id
 	volumes   []cluster.Volume
@@ -43,7 +43,7 @@ func inventoryOf(r store.Reader, tenant string) inventory {
 	return all
 }
 
-// instanceExcluded says why an instance is never a subject; empty if it may be.
+// instanceExcluded says why an instance is not backed up; empty if it is.
 func instanceExcluded(i cluster.Instance) string {
 	switch {
 	case i.ID == "", i.IsCNCI(), i.Desired == cluster.WantDeleted:
@@ -60,8 +60,8 @@ func has(volumes []cluster.Volume, id string) bool {
 	return slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.ID == id })
 }
 
-// holds reports whether a backup has, or is to get, the data of a volume. Its subject also lists
-// the other volumes of its instance.
+// holds reports whether a backup contains, or will contain, a volume's data. Subject cannot answer
+// that, because it lists all volumes of the instance.
 func holds(b cluster.Backup, volume string) bool {
 	return slices.ContainsFunc(b.Parts, func(p cluster.Part) bool { return p.Volume == volume })
 }
@@ -84,8 +84,8 @@ func (all inventory) volumeExcluded(v cluster.Volume) string {
 	return ""
 }
 
-// lacksRootDisk reports whether a VM has yet to get its root disk, or has lost it. Its volumes are
-// backed up by themselves, so that retention and `latest` keep to the backups that have that disk.
+// lacksRootDisk reports whether a VM has no root disk yet, or has lost it. Its volumes are then
+// backed up separately, so that retention and `latest` prefer the backups that include the disk.
 func lacksRootDisk(i cluster.Instance) bool {
 	return i.Kind == cluster.KindVM && !i.Spec.BootsFromVolume() && i.Node == "" && i.Restoring == ""
 }
@@ -94,13 +94,13 @@ func lacksRootDisk(i cluster.Instance) bool {
 type candidate struct {
 	subject.Live
 	obstacle string // why it cannot be backed up now
-	passing  bool   // the obstacle may end soon
+	passing  bool   // the obstacle may be temporary
 	warnings []string
 }
 
-// remaining returns what the run must still cover, given its backups so far. It follows from the
-// present rows, so a volume that changes hands during a run is still covered once. What was created
-// since the run began is not required, so every run ends.
+// remaining returns the subjects that the run has yet to back up. It is computed from the current
+// rows, so a volume that moves between instances during a run is still backed up exactly once.
+// Subjects created after the run began are not required, so every run ends.
 func (s situation) remaining(begun []cluster.Backup) (candidates []candidate) {
 	run, covered := s.repository.Run, map[string]bool{}
 	for _, b := range begun {
@@ -136,8 +136,8 @@ func (s situation) remaining(begun []cluster.Backup) (candidates []candidate) {
 	for _, v := range volumes {
 		users := slices.DeleteFunc(v.Users(), func(id string) bool { return !eligible(id) })
 		if len(users) > 0 && v.State != cluster.VolumeLost {
-			// A database with two volumes needs both at one instant, whoever else reads one of
-			// them.
+			// Prefer the writer with the most volumes: a database with two volumes needs both from
+			// the same instant, even if another instance reads one of them.
 			owner := slices.MinFunc(users, func(a, b string) int {
 				return cmp.Or(cmp.Compare(writes(b, v), writes(a, v)), len(mounted[b])-len(mounted[a]), cmp.Compare(s.instances[a].Name, s.instances[b].Name))
 			})
@@ -207,7 +207,7 @@ func (all inventory) locate(s cluster.Subject) (c candidate, found bool) {
 	return c, true
 }
 
-// sentence is an error as a reason: bounded, and without the name of its class in front.
+// sentence converts an error to a reason: it strips the class prefix, and truncates the text.
 func sentence(err error) string {
 	text := err.Error()
 	for _, class := range cluster.Classes() {
@@ -216,8 +216,8 @@ func sentence(err error) string {
 	return state.Clip(text)
 }
 
-// anyNode chooses a node for work that is not bound to one. The same key gets the same node, which
-// may have restic's cache.
+// anyNode chooses a node for a task that can run anywhere. The same key gets the same node, to
+// reuse restic's cache.
 func anyNode(nodes []cluster.Node, key string, storage cluster.Storage) (cluster.Node, error) {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n cluster.Node) bool {
 		return n.State == cluster.NodeMissing || !slices.Contains(n.Features, cluster.FeatureBackups) || !n.Reaches(storage)

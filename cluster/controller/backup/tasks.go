@@ -21,14 +21,14 @@ import (
 const (
 	// longestStall ends a task whose node is alive but reports no progress.
 	longestStall = 12 * time.Hour
-	// maxRepeats ends a task that is interrupted again and again, each time after a long while.
+	// maxRepeats limits how often a task restarts after an interruption.
 	maxRepeats = 30
 	retryChore = 10 * time.Minute
 	maxForget  = 500 // backups in one task
 )
 
-// call runs a task with a repository. No text that it returns or notes has the repository's
-// secrets.
+// call runs a task on a repository. It redacts the repository's secrets from all results, errors
+// and progress.
 func (r *runner) call(ctx context.Context, repository cluster.Repository, call loop.Call, opened *task.Repository) (result task.Result, err error) {
 	if r.env.Unseal != nil { // otherwise Calls says that nodes cannot be reached
 		if *opened, err = r.env.Unseal(repository); err != nil {
@@ -118,7 +118,7 @@ func record(tx store.Tx, b cluster.Backup, started time.Time, result task.Result
 	b.Progress, b.Reason = cluster.CopyProgress{}, ""
 	switch {
 	case failure != nil && deletedSince(tx, b.Subject, started):
-		return state.Backups.Remove(tx, b) // the run covers what is left of its subject
+		return state.Backups.Remove(tx, b) // the run backs up whatever remains of the subject
 	case failure != nil:
 		b.State, b.Reason = cluster.CopyFailed, sentence(failure)
 	default:
@@ -141,7 +141,8 @@ func checkResult(b cluster.Backup, result task.Result) error {
 	return nil
 }
 
-// deletedSince reports whether a part of a subject that existed at a time is deleted now.
+// deletedSince reports whether an instance or volume of a subject existed at the given time, and
+// has been deleted since.
 func deletedSince(r store.Reader, s cluster.Subject, then time.Time) bool {
 	if i := s.Instance; i != nil && !i.Created.After(then) {
 		if now := state.Instances.Peek(r, i.ID); now == nil || now.Desired == cluster.WantDeleted {
@@ -190,7 +191,7 @@ func (r *runner) maintain(ctx context.Context, id string) error {
 	})
 }
 
-// recordChore changes a repository by the outcome of a chore. It is pure.
+// recordChore applies the outcome of a chore to a repository. It is pure.
 func recordChore(r *cluster.Repository, done chore, damage string, failure error, now time.Time) (happened cluster.Event) {
 	if done == verifyAll {
 		r.Verifying = false
@@ -218,18 +219,18 @@ func recordChore(r *cluster.Repository, done chore, damage string, failure error
 	return happened
 }
 
-// Failure is the Reason of a repository whose maintenance has failed. It has a time, because it
-// stays after its cause is gone.
+// Failure formats the Reason of a repository whose maintenance failed. It includes the time,
+// because the reason is still shown after its cause is fixed.
 func Failure(what string, at time.Time, err error) string {
 	reason := fmt.Sprintf("it could not %s at %s: %s", what, at.UTC().Format(time.RFC3339), sentence(err))
-	if chore(what) == verifyAll { // all else is retried
+	if chore(what) == verifyAll { // other chores are retried automatically
 		reason += "; then run `ciao backup --verify` again"
 	}
 	return reason
 }
 
-// work runs a maintenance task on any node. It does nothing that would write to a repository that
-// has become read-only.
+// work runs a maintenance task on any node. It skips pruning and forgetting if the repository has
+// become read-only.
 func (r *runner) work(ctx context.Context, id string, due chore, request task.Maintain) (task.Result, error) {
 	view := r.env.Store.Latest()
 	repository, err := state.Repositories.Get(view, id)
@@ -283,8 +284,8 @@ func (r *runner) forget(ctx context.Context, repository cluster.Repository) erro
 	return nil
 }
 
-// update outlasts ctx, because the loop cancels a chore as soon as its own writes have completed
-// it.
+// update ignores the cancellation of ctx, because the loop cancels a chore as soon as the chore's
+// own writes show it as done.
 func (r *runner) update(ctx context.Context, change func(store.Tx) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()

@@ -25,9 +25,10 @@ func snapshotsOf(b cluster.Backup) []string {
 	return ids
 }
 
-// verify checks a share of a repository's data, and that it still has the snapshots of all backups,
-// which restic cannot know. A backup that lacks one is lost until that is back. It counts as damage
-// once, which stops pruning from erasing its data before anybody has looked.
+// verify checks a percentage of a repository's data. It also checks that the restic snapshots of
+// all backups still exist, which restic cannot do. A backup with a missing snapshot is lost until
+// that reappears. It is reported as damage only once, which keeps pruning from erasing its data
+// before somebody investigates.
 func (r *runner) verify(ctx context.Context, id string, due chore, percent int) (task.Result, error) {
 	request := task.Maintain{VerifyPercent: percent}
 	var expected []cluster.Backup
@@ -54,7 +55,8 @@ func (r *runner) verify(ctx context.Context, id string, due chore, percent int) 
 	if len(lost) > 0 {
 		slices.Sort(lost)
 		result.Damage = state.Clip(strings.TrimPrefix(result.Damage+"; it has lost the backups "+strings.Join(Abridge(lost), ", "), "; "))
-		// The mark comes first, because the next verification will not report them again.
+		// Mark the repository first, because the next verification will not report these backups
+		// again.
 		if err := r.change(ctx, id, func(now *cluster.Repository) (none cluster.Event) { now.Damage = result.Damage; return none }); err != nil {
 			return result, err
 		}

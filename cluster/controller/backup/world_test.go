@@ -86,7 +86,7 @@ func (w *world) lead() {
 	synctest.Wait()
 }
 
-// runTask checks what must hold whenever a task begins.
+// runTask checks the invariants at the start of every task.
 func (w *world) runTask(ctx context.Context, node string, request task.Request, report task.Report) (task.Result, error) {
 	w.mu.Lock()
 	onNode, ofTenant := 0, 0

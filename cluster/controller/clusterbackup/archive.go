@@ -22,7 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// An archive is a restic snapshot of the directory ArchiveName, which holds the others.
+// An archive is a restic snapshot of the directory ArchiveName, which contains the other names.
 const (
 	ArchiveName  = "cluster"
 	ManifestName = "manifest.json"
@@ -42,7 +42,7 @@ const (
 
 const maxFile = 256 << 20 // that Read returns
 
-// Source is where archives are, and what opens them.
+// Source is the address and the secrets of a repository with archives.
 type Source = task.Repository
 
 // Manifest describes an archive.
@@ -54,7 +54,7 @@ type Manifest struct {
 	Tenants    []Tenant  `json:"tenants"`
 }
 
-// Tenant says how restic alone reads a tenant's data.
+// Tenant has the details needed to read a tenant's data with restic alone.
 type Tenant struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name"`
@@ -86,7 +86,7 @@ func Archives(ctx context.Context, repository Restic) (restic.Listing, error) {
 	return listing, err
 }
 
-// Choose returns the archive whose id begins with a prefix, or without one the latest.
+// Choose returns the archive whose id has the given prefix, or the latest if the prefix is empty.
 func Choose(ctx context.Context, repository Restic, prefix string) (restic.Snapshot, error) {
 	listing, err := Archives(ctx, repository)
 	if err != nil {
@@ -168,7 +168,7 @@ func (m *Manager) manifestOf(view store.Reader, parent string) (Manifest, error)
 	return manifest, nil
 }
 
-// save writes an archive. It returns what the run has missed, with the images that are not there.
+// save writes an archive. It returns missed, extended by any images whose content is missing.
 func (m *Manager) save(ctx context.Context, db store.Store, r cluster.Repository, to Restic, missed []string, progress restic.Progress) (_ []string, err error) {
 	identity, err := m.identity()
 	if err != nil {
@@ -176,7 +176,7 @@ func (m *Manager) save(ctx context.Context, db store.Store, r cluster.Repository
 	}
 	m.staging.Lock()
 	defer m.staging.Unlock()
-	// What is created after this view has no backup, and its images are linked.
+	// Anything created after this view has no backup. Fill links the images that the view needs.
 	view := db.Latest()
 	manifest, err := m.manifestOf(view, r.ID)
 	if err != nil {
@@ -208,7 +208,7 @@ func (m *Manager) save(ctx context.Context, db store.Store, r cluster.Repository
 	return missed, err
 }
 
-// HasImage reports whether the directory of an archive has all that is needed of an image.
+// HasImage reports whether an archive's directory has an image's content, or the image needs none.
 func HasImage(directory string, image cluster.Image) bool {
 	info, err := os.Stat(filepath.Join(directory, ImagesName, strings.TrimPrefix(image.Digest, "sha256:")))
 	return image.State != cluster.ImageActive || err == nil && info.Size() == image.Bytes

@@ -70,8 +70,8 @@ func TestMissingRepositoryIsNotCreatedAgain(t *testing.T) {
 	})
 }
 
-// Through failures, deletions and changes of the leader, each kept archive has all that it needs,
-// and nothing else stays.
+// Despite failures, deletions and leader changes, the backups that a kept archive needs are kept,
+// and all others are deleted.
 func TestRetentionKeepsWhatArchivesNeed(t *testing.T) {
 	for seed := range uint64(3) {
 		inWorld(t, func(w *world) {

@@ -20,8 +20,8 @@ import (
 
 const damaged = task.Damaged
 
-// maintain follows a run that has saved its archive. Once a week it also verifies and prunes. What
-// fails is repeated after the next run.
+// maintain applies retention after a run has saved its archive. Once a week it also verifies and
+// prunes. Failed steps are retried after the next run.
 func (j *job) maintain(ctx context.Context, repository Restic) error {
 	var failure error
 	verified, pruned, damage := j.r.Verified, j.r.Pruned, j.r.Damage
@@ -50,7 +50,7 @@ func (j *job) maintain(ctx context.Context, repository Restic) error {
 	})
 }
 
-// record ends maintenance.
+// record stores the outcome of maintenance.
 func record(r *cluster.Repository, chore, damage string, failure error) (happened cluster.Event) {
 	if r.Progress, r.Reason = (cluster.CopyProgress{}), ""; failure != nil {
 		r.Reason = state.Clip(backup.Failure(chore, time.Now(), failure))
@@ -63,9 +63,9 @@ func record(r *cluster.Repository, chore, damage string, failure error) (happene
 	return happened
 }
 
-// retain forgets the archives that the policy does not keep, and then has the tenants' backups
-// deleted that no remaining archive needs. The archives themselves say what they need, because the
-// store may be older than they are. restic keeps an image while any archive has it.
+// retain forgets the archives that the policy does not keep, and then deletes the tenants' backups
+// that no remaining archive needs. It reads the archives' manifests, because the store may be older
+// than the archives. restic keeps an image while any archive contains it.
 func (j *job) retain(ctx context.Context, repository Restic) error {
 	listing, err := Archives(ctx, repository)
 	switch {
@@ -89,13 +89,13 @@ func (j *job) retain(ctx context.Context, repository Restic) error {
 			}
 		}
 	}
-	// Only now, because an expired archive may be the last readable one.
+	// Forget only after reading the kept archives: an expired one may be the last that is readable.
 	if err := repository.Forget(ctx, expired); err != nil {
 		return err
 	}
 	view := j.env.Store.Latest()
 	for _, child := range childrenOf(view, j.r.ID) {
-		// A run that the archive did not wait for has backups that only the next one lists.
+		// Skip a tenant whose run outlasted the archive: only the next archive lists those backups.
 		if child.ReadOnly || child.Damage != "" || child.Run.Unfinished() || child.Run.Finished.After(listing.Snapshots[len(listing.Snapshots)-1].Time) {
 			continue
 		}
@@ -110,8 +110,8 @@ func (j *job) retain(ctx context.Context, repository Restic) error {
 	return nil
 }
 
-// divide returns the ids of the archives that a repository keeps, and of the others. One from a
-// clock that was ahead is kept, and displaces none.
+// divide splits archive ids into kept and expired. An archive dated in the future is kept, and
+// displaces no other.
 func divide(r cluster.Repository, archives []restic.Snapshot, now time.Time) (kept, expired []string) {
 	var past []string
 	var times []time.Time
@@ -144,7 +144,7 @@ func (j *job) expire(ctx context.Context, id string) error {
 	})
 }
 
-// verify reads all data of the repository, and has nodes read that of the managed ones.
+// verify checks all data of the cluster's repository, and asks nodes to check the managed ones.
 func (j *job) verify(ctx context.Context) error {
 	begun := time.Now().UTC()
 	if err := j.note(ctx, cluster.CopyProgress{Step: "verifying"}); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// childrenOf returns the managed repositories of the cluster's.
+// childrenOf returns the tenants' repositories that a cluster repository manages.
 func childrenOf(r store.Reader, parent string) (children []cluster.Repository) {
 	for row := range state.Repositories.All(r) {
 		if row.Parent == parent {
@@ -48,7 +48,7 @@ func (m *Manager) align(child *cluster.Repository, parent cluster.Repository) er
 		m.Vault.SealRepository(child, opened.Access)
 		child.Retry = time.Time{}
 	}
-	// One that has yielded to another cluster stays read-only until the next take-over.
+	// A child that another cluster has claimed stays read-only until the next take-over.
 	if !child.Claimed.Equal(parent.Claimed) {
 		child.Claimed, child.ReadOnly, child.Indexed, child.Retry = parent.Claimed, false, time.Time{}, time.Time{}
 	}
@@ -73,8 +73,8 @@ func (m *Manager) alignAll(ctx context.Context, db store.Store, id string) error
 	return nil
 }
 
-// addChild initializes a tenant's managed repository from this machine. Nodes never do that, so one
-// without the mount fails instead of writing to its own disk.
+// addChild initializes a tenant's managed repository from this machine. Nodes never initialize one,
+// so a node that lacks the mount fails instead of writing to its own disk.
 func (m *Manager) addChild(ctx context.Context, db store.Store, parent cluster.Repository, tenant string) (cluster.Repository, error) {
 	now := time.Now().UTC()
 	child := cluster.Repository{
@@ -106,8 +106,8 @@ func (m *Manager) addChild(ctx context.Context, db store.Store, parent cluster.R
 	})
 }
 
-// Reattach points the repository of a restored store to where its archive was found, which may be
-// a copy or another mount. It ends the run that saved the archive.
+// Reattach points a restored store's repository at the address where its archive was found, which
+// may be a copy or another mount point. It also finishes the run that saved the archive.
 func (m *Manager) Reattach(ctx context.Context, manifest Manifest, found Source) error {
 	where, err := address.Parse(found.Address, true)
 	if err != nil {

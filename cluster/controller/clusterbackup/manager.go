@@ -1,10 +1,10 @@
 // Package clusterbackup backs up a whole cluster to one address. Start reading at [Manager.Run].
 //
-// A run has package backup save each tenant into a managed repository below the address, and then
-// saves an archive into the repository at the address itself: the store with the CA key, the
-// images, and the passwords of the managed repositories. Only the controller's machine ever opens
-// that repository. Retention applies to archives, and a tenant's backup stays while an archive
-// needs it.
+// A run first backs up each tenant, through package backup, to a managed repository below the
+// address. It then saves an archive to the repository at the address itself: the store with the CA
+// key, the images, and the passwords of the managed repositories. Only the controller's machine
+// ever opens that repository. Retention applies to archives, and a tenant's backup is kept while an
+// archive needs it.
 package clusterbackup
 
 import (
@@ -33,17 +33,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// DefaultSchedule is that of a repository that is given none.
+// DefaultSchedule is the default schedule of a cluster repository.
 const DefaultSchedule = "0 2 * * *"
 
 var defaultKeep = cluster.Retention{Last: 3, Daily: 7, Weekly: 4, Monthly: 3}
 
-// Keys derives keys from the CA's; *certs.Authority is one.
+// Keys derives keys from the CA key; *certs.Authority implements it.
 type Keys interface {
 	DeriveKey(purpose string) ([]byte, error)
 }
 
-// Restic is a repository as the controller's machine reaches it; *restic.Repository is one.
+// Restic is a repository opened on the controller's machine; *restic.Repository implements it.
 type Restic interface {
 	Init(context.Context) (created bool, err error)
 	Snapshots(context.Context) (restic.Listing, error)
@@ -54,7 +54,7 @@ type Restic interface {
 	Check(ctx context.Context, percent int) error
 }
 
-// Manager has the use cases of the cluster's repositories, and their control loop.
+// Manager implements the use cases of cluster repositories, and their control loop.
 type Manager struct {
 	Store store.Store
 	Vault backup.Vault
@@ -66,9 +66,9 @@ type Manager struct {
 	staging sync.Mutex // one archive is saved at a time
 }
 
-// Prove returns the proof that whoever makes a request can read the CA key. Whoever chooses the
-// address or the password of the cluster's repository gets that key and all secrets, which an
-// operator's certificate alone must not allow.
+// Prove returns an HMAC of a request, which proves that the sender can read the CA key. Choosing
+// the address or the password of a cluster repository gives access to that key and all secrets, so
+// an operator's certificate alone must not be enough.
 func Prove(keys Keys, request any) (string, error) {
 	key, err := keys.DeriveKey("ciao cluster repository proof 1")
 	if err != nil {
@@ -92,8 +92,8 @@ func (m *Manager) CheckProof(request any, proof string) error {
 // requestTimeout is shorter than the API's timeouts.
 const requestTimeout = 50 * time.Second
 
-// Create initializes the cluster's repository at an address, or attaches one of this cluster
-// read-only. The caller has checked the proof.
+// Create initializes a cluster repository at an address. If the address already holds this
+// cluster's archives, it is attached read-only. The caller must have checked the proof.
 func (m *Manager) Create(ctx context.Context, name, text string, settings backup.Settings) (cluster.Repository, error) {
 	now := time.Now().UTC()
 	r := cluster.Repository{ID: uuid.NewString(), Name: name, Trusted: true, State: cluster.CopyReady, Created: now, Claimed: now}
@@ -151,7 +151,7 @@ func (m *Manager) initialize(ctx context.Context, r cluster.Repository, where ad
 	return len(listing.Snapshots) > 0, err
 }
 
-// identity tells the archives of this cluster, also after a restore, from those of others.
+// identity distinguishes this cluster's archives from those of others. It survives a restore.
 func (m *Manager) identity() (string, error) {
 	key, err := m.Keys.DeriveKey("ciao cluster identity 1")
 	return hex.EncodeToString(key[:min(len(key), 8)]), err
@@ -165,8 +165,8 @@ func (m *Manager) open(r cluster.Repository) (Restic, error) {
 	return m.Open(opened)
 }
 
-// Update changes the cluster's repository. If the settings have secrets, the caller has checked the
-// proof. They must open the repository.
+// Update changes a cluster repository. New secrets must open the repository, and the caller must
+// have checked the proof for them.
 func (m *Manager) Update(ctx context.Context, r cluster.Repository, settings backup.Settings, takeOver bool) (cluster.Repository, error) {
 	if err := settings.ApplyTo(&r, time.Now()); err != nil {
 		return r, err
@@ -201,7 +201,8 @@ func HasSecrets(s backup.Settings) bool {
 	return s.Password != nil || s.Credentials != nil || s.CA != nil
 }
 
-// reseal returns the sealed result of new secrets that open the repository; nil if there are none.
+// reseal checks that new secrets open the repository, and returns them encrypted. It returns nil if
+// the settings have no secrets.
 func (m *Manager) reseal(ctx context.Context, r cluster.Repository, settings backup.Settings) ([]byte, error) {
 	if !HasSecrets(settings) {
 		return nil, nil
@@ -225,7 +226,8 @@ func (m *Manager) reseal(ctx context.Context, r cluster.Repository, settings bac
 	return r.Sealed, err
 }
 
-// Delete removes the cluster's repository and its managed ones, and nothing at its address.
+// Delete removes the rows of a cluster repository and its managed ones. The stored data is not
+// deleted.
 func (m *Manager) Delete(ctx context.Context, r cluster.Repository) error {
 	ctx = store.MakingRoom(ctx)
 	view := m.Store.Latest()

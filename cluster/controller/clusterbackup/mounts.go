@@ -70,7 +70,8 @@ func (m *Manager) CheckMounts(ctx context.Context) error {
 	return nil
 }
 
-// checkVisible returns an error that names the connected nodes that make backups and lack a file.
+// checkVisible returns an error that names the connected, backup-capable nodes that cannot see a
+// file.
 func (m *Manager) checkVisible(ctx context.Context, file string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -18,13 +18,13 @@ import (
 const (
 	// patience is how long a slow tenant can delay the archive.
 	patience = 12 * time.Hour
-	// Timers follow the monotonic clock, and schedules the wall clock.
+	// Timers use the monotonic clock but schedules use the wall clock, so sleeps are capped.
 	longestRest = time.Minute
 	noteEvery   = time.Second
 )
 
-// Run is the loop. Each of the cluster's repositories does one thing at a time. A new leader
-// repeats an unfinished run, but not the runs of the tenants.
+// Run is the control loop. Each cluster repository does one thing at a time. A new leader repeats
+// an unfinished run, but reuses the tenants' runs that it had already requested.
 func (m *Manager) Run(ctx context.Context, env loop.Env) error {
 	round := func(ctx context.Context, workers *loop.Workers) (due time.Time, err error) {
 		view, now := env.Store.Latest(), time.Now()
@@ -62,12 +62,12 @@ func (j *job) change(ctx context.Context, edit func(*cluster.Repository) cluster
 	})
 }
 
-// note shows a step. The row keeps its worker for as long as it has one.
+// note stores progress. The loop keeps a repository's worker while its progress is not zero.
 func (j *job) note(ctx context.Context, progress cluster.CopyProgress) error {
 	return j.change(ctx, func(r *cluster.Repository) (none cluster.Event) { r.Progress = progress; return none })
 }
 
-// work does the next thing that the repository needs.
+// work performs the repository's next run or verification.
 func (j *job) work(ctx context.Context) error {
 	err := update(ctx, j.env.Store, func(tx store.Tx) (err error) {
 		if j.r, err = state.Repositories.Get(tx, j.r.ID); err != nil {
@@ -87,7 +87,7 @@ func (j *job) work(ctx context.Context) error {
 	case j.r.Verifying:
 		return j.verify(ctx)
 	}
-	return j.note(ctx, cluster.CopyProgress{}) // the maintenance of a former leader
+	return j.note(ctx, cluster.CopyProgress{}) // clear a former leader's progress
 }
 
 // run backs up the tenants and the archive, and then applies retention.
@@ -250,8 +250,8 @@ func (j *job) request(ctx context.Context, id string, asked map[string]uint64) e
 	return err
 }
 
-// follow shows the managed repositories to look until that is done. late says that its patience has
-// ended.
+// follow calls look with the managed repositories after each change, until look reports done. late
+// is set once patience has expired.
 func (j *job) follow(ctx context.Context, since time.Time, look func(children []cluster.Repository, late bool) (done bool, err error)) error {
 	watching, stop := context.WithCancel(ctx)
 	defer stop()

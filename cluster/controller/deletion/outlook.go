@@ -8,7 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Outlook is what will become of the data of a volume or instance that is being deleted.
+// Outlook predicts whether the data of a volume or instance will be kept after its deletion.
 type Outlook int
 
 // Outlooks.

@@ -15,8 +15,8 @@ import (
 // step purges a deletion, or removes its row.
 type step struct {
 	id     string
-	forget bool   // nobody needs to be told to erase it
-	why    string // it ends before it expires; for an event
+	forget bool   // remove the row; no node needs to be told
+	why    string // why it is purged early, for an event
 }
 
 type decision struct {
@@ -25,7 +25,7 @@ type decision struct {
 	due     time.Time
 }
 
-// plan decides what the deletions need. It only reads.
+// plan decides which deletions to purge, erase or forget. It only reads.
 func plan(r store.Reader, now time.Time) decision {
 	p := decision{erasing: map[string]bool{}}
 	kept, ceph := map[string][]cluster.Deletion{}, ""
@@ -67,9 +67,10 @@ func (p *decision) remind(at time.Time) {
 	}
 }
 
-// excess purges a tenant's oldest deletions until the rest is within its bounds: the number and
-// size of their rows, and for their data as much again as its quota of disk. The newest one always
-// stays. Awaited ones have the same room again, so that what makes way for them cannot purge them.
+// excess purges a tenant's oldest deletions until the rest fit its limits: the number and size of
+// their rows, and a data allowance equal to its disk quota. The newest deletion is always kept.
+// Awaited deletions have a separate allowance, so that deleting the volume or instance that they
+// replace cannot purge them.
 func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 	tenant, _ := state.Tenants.Get(r, id)
 	limits := map[string]cluster.Limit{}

@@ -1,5 +1,5 @@
-// Package deletion undoes and purges deletions. The reconciler records them; the loop here purges
-// those that have expired or exceed their tenant's bounds, and has nodes erase the purged ones.
+// Package deletion undoes and purges deletions, which the reconciler records. Its loop purges those
+// that have expired or exceed their tenant's limits, and tells nodes to erase the purged ones.
 // Start reading at [Undelete] and [Run].
 package deletion
 
@@ -21,9 +21,9 @@ import (
 const (
 	perTransaction = 24 // each reads a row, writes it, and may add an event
 	perTask        = 96
-	// inCeph stands for the node of deletions that have none.
+	// inCeph is the Node of a deletion whose data is in Ceph.
 	inCeph = ""
-	// retryErasing is the pause after a node has refused to erase, such as an image with clones.
+	// retryErasing is the delay after a node fails to erase data, such as an image with clones.
 	retryErasing = time.Minute
 )
 
@@ -68,7 +68,7 @@ func (s step) take(tx store.Tx) error {
 	return errors.Join(err, state.Deletions.Put(tx, state.Purged(d)))
 }
 
-// erase has some of a node's purged deletions erased, and removes their rows.
+// erase tells a node to erase a batch of purged deletions, and removes their rows.
 func erase(ctx context.Context, env loop.Env, calls *loop.Calls, node string) error {
 	view := env.Store.Latest()
 	var request task.Purge

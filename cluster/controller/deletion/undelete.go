@@ -21,13 +21,14 @@ import (
 type Request struct {
 	Tenant string
 	Noun   string // "volume" or "instance"
-	Ref    string // a name or the id of what was deleted, for its newest deletion, or the id of a deletion
+	Ref    string // a deletion's id, or the name or id of a subject for its newest deletion
 	As     string // another name
-	// Replace makes way for it: what has its name is deleted, or a volume in use is rolled back.
+	// Replace deletes the volume or instance that now has the name. A volume in use is rolled back
+	// instead.
 	Replace bool
 }
 
-// Result is what has come back.
+// Result describes the undeleted volume or instance.
 type Result struct {
 	Deletion cluster.Deletion
 	ID, Name string          // of the volume or instance; ID is empty if its service has yet to create it
@@ -36,7 +37,7 @@ type Result struct {
 	Replacing bool
 }
 
-// Transact runs a transaction, and repeats it while pending deletions are in its way.
+// Transact runs a transaction, and retries it while unfinished deletions block it.
 type Transact func(context.Context, func(store.Tx) error) error
 
 // Undelete begins to undo a deletion, within the tenant's quota. An instance of a service returns
@@ -70,7 +71,7 @@ type undeletion struct {
 	Request
 	site    state.Site
 	tx      store.Tx
-	cleared bool // it has only begun to delete what is in its way
+	cleared bool // this step only began to delete the holder of the name
 }
 
 func (u *undeletion) run() (Result, error) {
@@ -89,8 +90,8 @@ func (u *undeletion) run() (Result, error) {
 	return result, u.volume(&result)
 }
 
-// Find returns a tenant's newest deletion of a volume or instance; see Request.Ref. ErrConflict: a
-// newer one is under way.
+// Find returns a tenant's newest deletion of a volume or instance; see Request.Ref. It returns
+// ErrConflict while a newer deletion is in progress.
 func Find(r store.Reader, tenant, noun, ref string) (cluster.Deletion, error) {
 	all := slices.Collect(state.Deletions.By(r, state.ByTenant, tenant))
 	sorting.Sort(all, newestFirst)
@@ -180,7 +181,7 @@ func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error
 	return cmp.Or(state.CheckNotCopied(u.tx, v), state.Volumes.Put(u.tx, v))
 }
 
-// volumeInCeph needs no node, because the image has stayed as it was.
+// volumeInCeph undeletes a volume without a node, because deleting it left the RBD image unchanged.
 func (u *undeletion) volumeInCeph(result *Result) error {
 	v := result.Deletion.Subject.Volumes[0]
 	if v.Name != result.Name {
@@ -231,8 +232,9 @@ func (u *undeletion) instance(result *Result) error {
 	return err
 }
 
-// copyOf leaves out what an undeleted instance cannot have: under another name, the volumes that
-// are gone or in use; and VOLUME data that its volumes cover, which stays in the deletion.
+// copyOf returns a deletion as a copy, without the parts that the instance cannot get back. With a
+// new name, it omits volumes that are gone or in use. It always omits VOLUME data that a volume
+// covers, which stays in the deletion.
 func (u *undeletion) copyOf(d cluster.Deletion) (from subject.Copy, warnings []string) {
 	from, id := subject.FromDeletion(d), d.Subject.Instance.ID
 	from.Subject.Volumes = slices.DeleteFunc(slices.Clone(d.Subject.Volumes), func(old cluster.Volume) bool {
@@ -257,7 +259,8 @@ func (u *undeletion) copyOf(d cluster.Deletion) (from subject.Copy, warnings []s
 	return from, warnings
 }
 
-// await has a deletion wait for the next instance of its name, in place of any other.
+// await reserves a deletion for the next instance with its name, and cancels any earlier
+// reservation.
 func await(tx store.Tx, d cluster.Deletion) (err error) {
 	for _, other := range slices.Collect(state.Deletions.By(tx, state.ByAwaited, d.Tenant+"/"+d.Subject.Instance.Name)) {
 		other.Awaited = false

@@ -15,7 +15,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/fair"
 )
 
-// Bounds of the tasks that one loop runs at a time. Tenants take turns, and none fills a node.
+// Limits on one loop's concurrent tasks. Tenants take turns, and no tenant gets all slots of a
+// node.
 const (
 	callsPerTenant        = 8
 	callsPerNode          = 3
@@ -38,7 +39,7 @@ type Calls struct {
 	nodes   sync.Map // *fair.Slots, by id
 }
 
-// NewCalls returns the calls of a loop.
+// NewCalls returns a Calls for one loop.
 func NewCalls(env Env) *Calls {
 	return &Calls{env: env, tenants: fair.NewSlots(fair.Unlimited, callsPerTenant)}
 }
@@ -47,11 +48,11 @@ func NewCalls(env Env) *Calls {
 type Call struct {
 	Node    string // id
 	Request task.Request
-	// Patience ends the call when its node has been away, or its task interrupted, for so long in a
-	// row. Zero waits until the node is lost.
+	// Patience is how long the node may be continuously unreachable, or the task interrupted,
+	// before the call fails. Zero waits until the node is lost.
 	Patience time.Duration
-	// Note, if not nil, stores a changed status, at most once a second, and never after Run has
-	// returned. It must check that its row still expects the task.
+	// Note, if not nil, stores status changes. It is called at most once a second, and never after
+	// Run returns. It must check that its row still expects the task.
 	Note func(store.Tx, Status) error
 }
 
@@ -62,9 +63,9 @@ type Status struct {
 	Progress cluster.CopyProgress
 }
 
-// Run waits for the call's turn and its node, and repeats the task while it is interrupted. Errors
-// are the task's own, ErrNodeLost, an interruption that outlasted Patience, or the cause of ctx:
-// check ctx before you record a failure.
+// Run waits for a slot and for the node, runs the task, and retries it after interruptions. It
+// returns the task's own error, ErrNodeLost, an interruption that outlasted Patience, or the cause
+// of ctx. Check ctx before recording a failure.
 func (c *Calls) Run(ctx context.Context, call Call) (task.Result, error) {
 	if c.env.Tasks == nil {
 		return task.Result{}, fmt.Errorf("%w: nodes cannot reach this controller: an operator must set controller.address in the cluster file", cluster.ErrUnavailable)
@@ -129,7 +130,7 @@ func (c *Calls) acquire(ctx context.Context, call Call) (release func(), err err
 	return func() { ofNode(); ofTenant() }, nil
 }
 
-// awaitNode pauses, and ends early when a node is lost, leaves or returns.
+// awaitNode sleeps, and wakes early if a node is lost, leaves or returns.
 func (c *Calls) awaitNode(ctx context.Context, id string, pause time.Duration) {
 	presence := func() [3]bool {
 		n, err := state.Nodes.Get(c.env.Store.Latest(), id)

@@ -7,9 +7,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// OnceSettled runs a loop, but in a cluster that was restored on new machines only after an
-// operator has settled the store. Until then no job runs, no deadline of a service passes, and no
-// data is copied or erased.
+// OnceSettled runs a loop. In a cluster that was restored on new machines, it first waits for `ciao
+// store settle`. Until then no job runs, no service deadline passes, and no data is copied or
+// erased.
 func OnceSettled(ctx context.Context, env Env, run Func) error {
 	held := func() bool {
 		restoration, _ := state.LastRestoration(env.Store.Latest())

@@ -9,13 +9,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Workers are the goroutines of a loop whose work takes long, such as tasks on nodes. There is at
-// most one for each key. Get them from [Supervise].
+// Workers runs a loop's long work, such as tasks on nodes, in at most one goroutine per key.
+// [Supervise] creates it.
 type Workers struct {
 	ctx    context.Context
 	logger *slog.Logger
 	group  sync.WaitGroup
-	ended  chan struct{} // has room for one
+	ended  chan struct{} // buffered, with capacity 1
 
 	mu      sync.Mutex
 	running map[string]*worker
@@ -27,8 +27,8 @@ type worker struct {
 }
 
 // Supervise is [Follow] for a loop with workers. Each round calls Keep for all work that should be
-// going on; the other workers are cancelled, unless the round fails. A round also follows the end
-// of each worker. Supervise returns when all have ended.
+// running. Other workers are cancelled, unless the round fails. A worker's exit also triggers a
+// round. Supervise returns after all workers have exited.
 func Supervise(ctx context.Context, env Env, round func(context.Context, *Workers) (due time.Time, err error), tables ...store.AnyTable) error {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &Workers{ctx: ctx, logger: env.Logger, ended: make(chan struct{}, 1), running: map[string]*worker{}}
@@ -48,9 +48,9 @@ func Supervise(ctx context.Context, env Env, round func(context.Context, *Worker
 	}, tables)
 }
 
-// Keep starts work, unless a worker with that key has yet to end. The round may have read its rows
-// before such a worker ended, so work must read them again. An error is logged, and delays the next
-// worker for the key.
+// Keep starts work, unless a worker with that key is still running. The round may have read its
+// rows before such a worker exited, so work must read them again. An error is logged, and delays
+// the next worker for the key.
 func (w *Workers) Keep(key string, work func(context.Context) error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -76,7 +76,7 @@ func (w *Workers) Keep(key string, work func(context.Context) error) {
 	})
 }
 
-// Sleep pauses, at most until ctx ends.
+// Sleep waits for a duration, or until ctx ends.
 func Sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

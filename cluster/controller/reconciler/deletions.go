@@ -16,8 +16,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// retention is how long deleted data is kept; zero keeps none. Its methods tell nodes what to keep,
-// and record what they have kept. Package deletion does the rest.
+// retention is how long deleted data is kept; zero keeps none. Its methods tell nodes which data to
+// keep, and record the data that they kept. Package deletion purges and undeletes it.
 type retention time.Duration
 
 func (keep retention) disposal(kept bool) payload.Disposal {
@@ -27,8 +27,8 @@ func (keep retention) disposal(kept bool) payload.Disposal {
 	return payload.Disposal{Keep: time.Duration(keep)}
 }
 
-// unasked returns the retention of data that a lost node brings back. Nobody has asked to delete
-// it, and it may be newer than what has replaced it.
+// unasked returns the retention of data on a lost node that has returned. No user asked to delete
+// that data, and it may be newer than its replacement.
 func (keep retention) unasked(is bool) retention {
 	if is {
 		return max(keep, retention(cluster.DefaultKeepDeleted))
@@ -44,7 +44,7 @@ func (keep retention) ofStray(v cluster.Volume, node string) retention {
 	return keep.unasked(superseded(v, node))
 }
 
-// ofCopy returns the retention of the own data that a node has of an instance.
+// ofCopy returns the retention of a node's copy of an instance's own data.
 func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string) retention {
 	if supersededByRestore(view, i, node) {
 		return max(keep, retention(copies.KeepUnreplaced))
@@ -52,8 +52,8 @@ func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string)
 	return keep.unasked(i.Node != node)
 }
 
-// supersededByRestore reports whether a node's copy of an instance is from before a loss that a
-// restore has yet to repair. That restore waits until the copy is deleted.
+// supersededByRestore reports whether a node's copy of an instance predates the node's loss, and a
+// pending restore will replace it. That restore waits until the copy is deleted.
 func supersededByRestore(view store.Reader, i cluster.Instance, node string) bool {
 	if !copies.Superseded(i, node) {
 		return false
@@ -62,8 +62,8 @@ func supersededByRestore(view store.Reader, i cluster.Instance, node string) boo
 	return waits && !restore.Intact
 }
 
-// ofInstance is the disposal of an instance's own data on a node, also if the store does not know
-// it.
+// ofInstance returns the disposal of an instance's own data on a node, even if the store does not
+// know the instance.
 func (keep retention) ofInstance(view store.Reader, node, id string) payload.Disposal {
 	i, err := state.Instances.Get(view, id)
 	if err == nil {
@@ -74,10 +74,11 @@ func (keep retention) ofInstance(view store.Reader, node, id string) payload.Dis
 
 func (keep retention) keeps(v cluster.Volume) bool { return state.KeepsVolume(v, time.Duration(keep)) }
 
-// inCeph reports whether a volume is deleted without a node, because its image stays.
+// inCeph reports whether a volume can be deleted without a node, because its RBD image is kept.
 func (keep retention) inCeph(v cluster.Volume) bool { return v.Shared() && v.Made && keep.keeps(v) }
 
-// deletionID is the same for each repetition of an order. An undeleted volume has a new token.
+// deletionID is stable across repetitions of an order. An undeleted volume has a new token, so its
+// next deletion gets a new id.
 func deletionID(v cluster.Volume, node string) string {
 	return uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s/%s/%d", v.ID, node, v.Token)).String()
 }
@@ -132,8 +133,8 @@ func (keep retention) recordStray(tx store.Tx, node string, report payload.Volum
 // maxParts bounds the parts that a node may report of one instance.
 const maxParts = 1024
 
-// recordInstance records the own data that a node has kept of an instance that is gone there. Call
-// it before the instance loses its volumes.
+// recordInstance records the own data that a node kept when it deleted an instance. Call it before
+// detaching the instance's volumes.
 func (keep retention) recordInstance(tx store.Tx, node string, report payload.InstanceReport) error {
 	kept := report.Kept
 	if kept == nil || len(kept.Parts) == 0 {
@@ -161,7 +162,7 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 	}
 	for k, p := range kept.Parts[:min(len(kept.Parts), maxParts)] {
 		part := cluster.Part{ID: state.Clip(p.ID), Role: cluster.PartRole(state.Clip(string(p.Role))), Target: p.Target, Content: cluster.ContentFor(i.Kind)}
-		if k == min(len(kept.Parts), maxParts)-1 { // they share what the instance had reserved
+		if k == min(len(kept.Parts), maxParts)-1 { // the last part carries the instance's whole disk reservation
 			part.SizeMiB = i.Spec.Requirements.DiskMiB
 		}
 		d.Parts = append(d.Parts, part)

@@ -72,7 +72,7 @@ func TestDeletionOnALostNode(t *testing.T) {
 	}
 }
 
-// An instance is placed on the node that it was lost with, before that has reported its old copy.
+// An instance is placed back on its lost node before that node has reported the old copy.
 func TestOldCopyOfAnInstanceIsDeletedForItsRestore(t *testing.T) {
 	db := openRows(t, memstore.New())
 	i := cluster.Instance{ID: uuid.NewString(), Kind: cluster.KindVM, Node: "back", State: cluster.Scheduled, Generation: 2, Restoring: "r"}

@@ -145,7 +145,7 @@ func (r *Reconciler) volumeOf(v cluster.Volume, place cluster.VolumePlace) paylo
 	return body
 }
 
-// restoring says why an instance must not start with its data yet; empty if it may.
+// restoring returns the reason why an instance must wait for a restore; empty if it may start.
 func restoring(view store.Reader, i cluster.Instance) string {
 	if restore, waits := state.RestoreOf(view, i); waits {
 		return state.RestoreReason(restore, "instance", i.Name)

@@ -16,7 +16,7 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 	}
 	r.inspectVolumes(node, body.Volumes)
 	r.edits = append(r.edits, forgetEvicted(r.store.Latest(), node, body.Evicted)...)
-	if body.HasSnapshots { // they outlive the instances and volumes that would reveal a wrong store
+	if body.HasSnapshots { // snapshots can be the only sign that the store is wrong
 		r.edits = append(r.edits, edit{cost: 4, apply: func(tx store.Tx) (func(), error) { return nil, distrustStore(tx, node) }})
 	}
 	known := r.node(node)

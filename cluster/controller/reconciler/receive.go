@@ -206,7 +206,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 		}
 		after, verdict := record(known, node, report, r.node(node).leaving(), now)
 		if report.Generation < known.Generation && report.State != cluster.Gone && supersededByRestore(tx, known, node) {
-			verdict = stray // it was placed on the node that it was lost with
+			verdict = stray // it was placed back on its lost node
 		}
 		switch verdict {
 		case stray:

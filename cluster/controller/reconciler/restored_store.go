@@ -46,7 +46,7 @@ func (r *Reconciler) observeRestorations(batch store.Commit) {
 	}
 }
 
-// settled ends what an unsettled store holds back.
+// settled resumes the work that an unsettled store had blocked.
 func (r *Reconciler) settled() {
 	if r.relocated {
 		for id, m := range r.memories {
@@ -57,7 +57,7 @@ func (r *Reconciler) settled() {
 	r.restored, r.relocated = false, false
 	clear(r.held)
 	clear(r.keepers)
-	r.refresh() // what was kept is reported again, and deleted
+	r.refresh() // nodes report the kept data again, which is then deleted
 }
 
 // beginRestored finds out at the start whether the store is a restored one.
@@ -113,8 +113,8 @@ func (r *Reconciler) believe(i cluster.Instance, node string, report payload.Ins
 	return undecided
 }
 
-// awaitsRestore reports whether an instance is to get other data, which must not replace what a
-// node has found of it.
+// awaitsRestore reports whether an instance waits for a restore, which must not overwrite a copy of
+// it that a node has reported.
 func awaitsRestore(r store.Reader, i cluster.Instance) bool {
 	_, waits := state.RestoreOf(r, i)
 	return waits

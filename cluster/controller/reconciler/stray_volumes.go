@@ -55,9 +55,9 @@ func (r *Reconciler) inspectVolumes(node string, ids []string) {
 	}})
 }
 
-// isStray reports whether a node should not have a volume: it has no row, or it was restored
-// elsewhere while the node was lost. That copy may be the newer one, so only a node with a trash
-// gives it up.
+// isStray reports whether a node should not have a volume: the volume has no row, or was restored
+// elsewhere while the node was lost. In the second case the node's copy may be newer, so only a
+// node with a trash deletes it.
 func isStray(r store.Reader, node, id string) bool {
 	v, err := state.Volumes.Get(r, id)
 	if err != nil {

@@ -1,7 +1,7 @@
-// Package recovery takes instances and volumes from nodes that are lost, and has their data
-// restored from backups on request. It only changes rows: the reconciler places the instances, and
-// the restore loop fetches the data. Start reading at [Abandon]; [Relocate] applies it to every
-// node of a cluster.
+// Package recovery releases instances and volumes from lost nodes, and on request restores their
+// data from backups. It only changes rows: the reconciler places the instances, and the restore
+// loop fetches the data. Start reading at [Abandon]; [Relocate] applies it to every node of a
+// cluster.
 //
 // With a restore, no instance starts without data that it had. Either the data gets a Restore in
 // the transaction that frees the instance, or the instance stays stopped or failed, and the
@@ -32,19 +32,19 @@ type Report struct {
 	Unrestored []string  // the other data, each with the reason
 }
 
-// Abandon takes all instances and volumes from a missing node, some at a time. With restore, their
-// data is rolled back to the latest backups. That also works after an Abandon without it, except
-// for instances that have started elsewhere since.
+// Abandon releases all instances and volumes from a missing node, in batches. With restore, their
+// data is rolled back to the latest backups. That also works after an earlier Abandon without
+// restore, except for instances that have since started elsewhere.
 //
-// It stops if the node comes back. By then the node has reported what it has, and nobody would tell
-// it to delete what is taken from it later.
+// It stops if the node reconnects. By then the node has sent its inventory, so it would never be
+// told to delete anything that is released later.
 func Abandon(ctx context.Context, db store.Store, node string, restore bool) (Report, error) {
 	l := &loss{db: db, node: node, restore: restore}
 	err := l.abandon(ctx)
 	return l.report, state.Classify(err)
 }
 
-// loss is the loss of a node.
+// loss is the state of recovering from one node's loss.
 type loss struct {
 	db      store.Store
 	node    string // id; empty for disks that Ceph has lost
@@ -66,8 +66,8 @@ func (l *loss) abandon(ctx context.Context) error {
 		change func(*step, string) error
 		run    func(context.Context, []string, func(*step, string) error) error
 	}
-	// Volumes come first, so that instances are not placed by unused ones, and again for those that
-	// were attached meanwhile.
+	// Volumes come first, so that unused ones do not constrain placement. A second pass covers
+	// volumes that were attached meanwhile.
 	phases := []phase{
 		{snapshots, (*step).loseSnapshot, l.inBatches},
 		{volumes, (*step).loseVolume, l.inBatches},
@@ -110,7 +110,7 @@ type step struct {
 	refusal    error     // why an earlier attempt could not begin its restore
 	restored   time.Time // of the backup whose restore it has begun
 	begun      string    // the id of that restore
-	unrestored string    // the data that it has given up
+	unrestored string    // the data that is not restored
 }
 
 // update runs a step, provided that the node is still missing.
@@ -158,8 +158,8 @@ func (l *loss) inBatches(ctx context.Context, ids []string, change func(*step, s
 	return nil
 }
 
-// singly calls change for each id in its own transaction. If a restore is refused, such as for a
-// quota, it repeats the step without it, so that one tenant's trouble does not stop the others.
+// singly calls change for each id in its own transaction. If a restore is refused, for example by a
+// quota, it repeats the step without the restore, so that one tenant cannot block the others.
 func (l *loss) singly(ctx context.Context, ids []string, change func(*step, string) error) error {
 	for _, id := range ids {
 		attempt := func(s *step) error { return change(s, id) }
@@ -220,8 +220,8 @@ func (s *step) loseVolume(id string) error {
 	return state.Volumes.Put(s.tx, v)
 }
 
-// freeInstance takes an instance from the node. Its new generation outdates whatever the node may
-// still report. Subnets keep their stand-ins or get new CNCIs, because the agent of a lost one may
+// freeInstance releases an instance from the node. Its new generation invalidates any later report
+// of that node. Subnets keep their stand-ins or get new CNCIs, because the agent of a lost CNCI may
 // still run, and two agents must not share an identity.
 func (s *step) freeInstance(id string) error {
 	i, err := state.Instances.Get(s.tx, id)

@@ -289,8 +289,8 @@ func TestRelocateWithoutCephRestoresDisksOnNodes(t *testing.T) {
 	}
 }
 
-// Each datum is either being restored or named, and no instance can start without one that is
-// named.
+// All data is either being restored or reported as unrestored, and no instance can start without
+// unrestored data.
 func TestRandomNodes(t *testing.T) {
 	for seed := range uint64(20) {
 		w, random := newWorld(t), rand.New(rand.NewPCG(seed, 0))

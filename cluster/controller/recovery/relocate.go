@@ -16,8 +16,8 @@ import (
 type Site struct {
 	// InCeph are the ids of the volumes that the site's pool has; nil if it has no Ceph.
 	InCeph map[string]bool
-	// Hostname is that of the first machine. An old node of that name is deleted, so that the name
-	// stays unique.
+	// Hostname is the first machine's host name. An old node with that name is deleted, to keep
+	// names unique.
 	Hostname string
 	// Repository is the id of the cluster's repository that the store was restored from.
 	Repository string
@@ -30,9 +30,9 @@ type Relocation struct {
 	Pinned []string // instances that require an old node
 }
 
-// Relocate prepares the store of a backup, on which no controller runs, for new machines. All nodes
-// are lost, and their data is restored from the backups once the store is settled. Repositories
-// become read-only, because the old cluster may still use them.
+// Relocate prepares a restored store for new machines. No controller may be running on it. All
+// nodes are marked as lost, and their data is restored from backups once the store is settled.
+// Repositories become read-only, because the old cluster may still use them.
 func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation, err error) {
 	all := &loss{db: db, restore: true, parent: site.Repository}
 	if result.Kept, err = all.loseDisks(ctx, site); err != nil {
@@ -60,7 +60,8 @@ func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation
 
 const withoutPool = "the cluster was restored without the Ceph pool that had it"
 
-// loseCopiesInCeph gives up the snapshots and deletions in Ceph, which no node could ever erase.
+// loseCopiesInCeph drops the deletions in Ceph and marks its snapshots as lost, because no node can
+// reach the pool.
 func (l *loss) loseCopiesInCeph(ctx context.Context) error {
 	r := l.db.Latest()
 	return errors.Join(
@@ -86,7 +87,7 @@ func (l *loss) loseCopiesInCeph(ctx context.Context) error {
 		}))
 }
 
-// loseDisks marks the volumes as lost that the site's Ceph does not have, and counts the others.
+// loseDisks marks the Ceph volumes that the site's pool lacks as lost, and counts the others.
 func (l *loss) loseDisks(ctx context.Context, site Site) (kept int, err error) {
 	var absent []string
 	for v := range state.Volumes.All(l.db.Latest()) {

@@ -21,9 +21,9 @@ var (
 )
 
 // LatestBackup returns the latest ready backup that holds a volume, or an instance's own data. It
-// goes by ids alone, because a deleted volume of the same name had other data. If parent is the id
-// of a repository of the whole cluster, its backups come first: a tenant may have deleted others
-// since.
+// matches only by id, because a deleted volume of the same name had different data. If parent is
+// the id of a cluster repository, its backups are preferred, because a tenant may have deleted the
+// others since the archive was saved.
 func LatestBackup(r store.Reader, tenant, id, parent string) (latest cluster.Backup, found bool) {
 	preferred := func(b cluster.Backup) bool {
 		repository, _ := state.Repositories.Get(r, b.Repository)
@@ -45,8 +45,8 @@ func LatestBackup(r store.Reader, tenant, id, parent string) (latest cluster.Bac
 	return latest, found
 }
 
-// rollBack begins to restore a target from the latest backup of a volume or instance, with the
-// parts that wanted accepts. If it returns a cause, it has changed nothing.
+// rollBack starts restoring a target from the latest backup of a volume or instance, using the
+// parts that wanted accepts. If it cannot, it returns the cause and changes nothing.
 func (s *step) rollBack(tenant, id string, target subject.Target, wanted func(cluster.Part) bool) (cause, err error) {
 	b, found := LatestBackup(s.tx, tenant, id, s.parent)
 	if !found || s.refusal != nil {
@@ -65,7 +65,7 @@ func (s *step) rollBack(tenant, id string, target subject.Target, wanted func(cl
 	return nil, nil
 }
 
-// giveUp notes data that is not restored.
+// giveUp reports data as not restored.
 func (s *step) giveUp(data, tenant string, cause error) {
 	owner, _ := state.Tenants.Get(s.tx, tenant)
 	s.unrestored = fmt.Sprintf("%s of tenant %s: %v", data, cmp.Or(owner.Name, tenant), cause)
@@ -106,9 +106,9 @@ func (s *step) failWithoutVolume(id string) error {
 	return state.Instances.Put(s.tx, i)
 }
 
-// restoreOwn rolls back the own data of an instance that has left the node. data names it, if the
-// instance is known to have had any. Without a backup the instance is stopped, so that it is a user
-// who starts it empty.
+// restoreOwn rolls back the own data of an instance that was released from the node. data describes
+// that data, if the instance is known to have had any. Without a backup the instance is stopped, so
+// that only a user can start it empty.
 func (s *step) restoreOwn(i cluster.Instance, data string) error {
 	if i.Desired == cluster.WantDeleted || i.Retired || i.Job != "" || s.resumes(i.Restoring) {
 		return nil
@@ -140,7 +140,8 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 	return errors.Join(state.Instances.Put(s.tx, i), state.PutEvent(s.tx, event))
 }
 
-// stranded lists the instances that an earlier Abandon has freed, and that still wait for a volume.
+// stranded lists the instances that an earlier Abandon released, and that still wait for a lost
+// volume.
 func (l *loss) stranded(r store.Reader) (ids []string) {
 	for v := range state.Volumes.By(r, state.ByNode, l.node) {
 		if v.State == cluster.VolumeLost {
@@ -151,7 +152,8 @@ func (l *loss) stranded(r store.Reader) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// restoreStranded restores the own data of such an instance, before its volumes let it start.
+// restoreStranded restores the own data of a stranded instance, before its restored volumes allow
+// it to start.
 func (s *step) restoreStranded(id string) error {
 	i, err := state.Instances.Get(s.tx, id)
 	if err != nil || i.Node != "" || i.Restoring != "" {
@@ -169,12 +171,13 @@ func (s *step) instance(id string) cluster.Instance {
 	return i
 }
 
-// scratch reports whether a volume is ephemeral, and began without data that only a backup has.
+// scratch reports whether a volume is ephemeral, and needs no backup to recreate its initial
+// content.
 func (s *step) scratch(v cluster.Volume) bool {
 	return v.Ephemeral && v.Source == "" && !subject.ReplacesRootDisk(v, s.instance(v.Instance))
 }
 
-// recreatable reports whether a volume is ephemeral, and any node can create it as it was at first.
+// recreatable reports whether a volume is ephemeral, and any node can recreate its initial content.
 func (s *step) recreatable(v cluster.Volume) bool {
 	if !s.scratch(v) || v.Instance == "" || v.Restoring != "" || !state.Losable(v) && v.State != cluster.VolumeLost {
 		return false

@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// instanceStep is the situation of an instance whose Resize needs a step.
+// instanceStep captures the state of an instance whose Resize needs work.
 type instanceStep struct {
 	task.Resize
 	tenant string
@@ -35,7 +35,7 @@ func planInstance(i cluster.Instance) (step instanceStep, due bool) {
 	return step, !leavesNode
 }
 
-// current returns the instance of a step, unless its situation has changed.
+// current returns a step's instance, unless its state has changed since.
 func (s instanceStep) current(r store.Reader) (cluster.Instance, bool) {
 	i, err := state.Instances.Get(r, s.Instance)
 	now, due := planInstance(i)
@@ -68,7 +68,7 @@ func (r resizer) resize(ctx context.Context, step instanceStep) error {
 			Note:    waiting(explain),
 		})
 	}
-	if errors.Is(failure, cluster.ErrNotFound) && state.Ended(step.state) { // its next start has the size
+	if errors.Is(failure, cluster.ErrNotFound) && state.Ended(step.state) { // it gets the new size at its next start
 		failure = nil
 	}
 	if errors.Is(failure, loop.ErrNodeLost) {
@@ -88,7 +88,7 @@ func (r resizer) resize(ctx context.Context, step instanceStep) error {
 	return errors.Join(failure, err)
 }
 
-// waiting stores why a call waits.
+// waiting records why a call is blocked.
 func waiting(explain func(store.Tx, string) error) func(store.Tx, loop.Status) error {
 	return func(tx store.Tx, status loop.Status) error {
 		if status.Reason == "" {
@@ -98,8 +98,8 @@ func waiting(explain func(store.Tx, string) error) func(store.Tx, loop.Status) e
 	}
 }
 
-// settle applies the node's answer to an instance, and releases the sizes that it no longer needs.
-// It never raises what the instance holds, so no quota refuses it.
+// settle applies the node's answer to an instance, and releases the reservation that it no longer
+// needs. It never raises the reservation, so no quota can refuse it.
 func settle(i cluster.Instance, answer task.Result) (_ cluster.Instance, event cluster.Event) {
 	before, held := *i.Resize, i.Resources()
 	after := cluster.Resize{Generation: i.Generation}

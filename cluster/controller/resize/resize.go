@@ -1,8 +1,7 @@
-// Package resize is the control loop that makes nodes apply the new sizes of instances and volumes.
-// A row has its new size from the request on. An instance also holds its previous one until its
-// node has answered, and a VM the one that it runs with until it has ended. An answer counts only
-// if the row is still in the situation for which the node was asked; otherwise the task is
-// repeated.
+// Package resize is the control loop that applies new instance and volume sizes on nodes. A row has
+// its new size as soon as the request commits. An instance also reserves its previous size until
+// its node answers, and a VM reserves its running size until it stops. An answer counts only if the
+// row's state has not changed since the node was asked; otherwise the task is repeated.
 package resize
 
 import (

@@ -49,8 +49,7 @@ func (w world) change(do func(store.Tx) error) {
 	require.NoError(w, err)
 }
 
-// Whatever is lost, refused or restarted in between, the quota counts at least what the instance
-// runs with.
+// Despite lost answers, refusals and restarts, the quota always covers the instance's actual size.
 func TestAccountingUnderFaults(t *testing.T) {
 	for seed := range uint64(60) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// volumeStep is the situation of a volume whose disk must grow.
+// volumeStep captures the state of a volume whose disk must grow.
 type volumeStep struct {
 	task.Grow
 	tenant string
@@ -37,7 +37,7 @@ func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
 	step.instance, step.generation, step.node = i.ID, i.Generation, v.Node
 	mayRun := i.Node != "" && !state.Ended(i.State)
 	switch {
-	case mayRun && !v.Made: // its start has the old size, and may yet create the disk
+	case mayRun && !v.Made: // its start command has the old size, and may still create the disk
 		return step, false
 	case mayRun:
 		step.node = cmp.Or(v.Node, i.Node)
@@ -58,7 +58,7 @@ func isCopied(r store.Reader, source cluster.Volume) bool {
 	return false
 }
 
-// current returns the volume of a step, unless its situation has changed.
+// current returns a step's volume, unless its state has changed since.
 func (s volumeStep) current(r store.Reader) (cluster.Volume, bool) {
 	v, err := state.Volumes.Get(r, s.Volume)
 	now, due := planVolume(r, v)

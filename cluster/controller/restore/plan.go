@@ -8,11 +8,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
-// situation is all that the next step of an unfinished restore depends on.
+// situation is the input of plan for one unfinished restore.
 type situation struct {
 	restore cluster.Restore    // without the targets that are gone
 	volumes []cluster.Volume   // its targets
-	users   []cluster.Instance // that have a target, and those in Resume
+	users   []cluster.Instance // that use a target, and those in Resume
 	before  *cluster.Snapshot  // that keeps the replaced data; nil if there is none
 }
 
@@ -20,9 +20,9 @@ type action int
 
 const (
 	wait    action = iota // for reason
-	stop                  // the instances, which run with the data
-	resume                // the instances, which have stopped; they wait for the data before they start
-	begin                 // nothing has the data any more
+	stop                  // the running instances that use the data
+	resume                // the stopped instances; they start once the data is restored
+	begin                 // no instance can write to the data any more
 	place                 // choose a node, and tie the targets to it
 	run                   // the task
 	fail                  // for reason
@@ -72,8 +72,8 @@ func plan(s situation) step {
 	return step{action: run}
 }
 
-// quiesce returns the step that is due until no instance can write to the targets, and until all
-// that were stopped for that are wanted again.
+// quiesce returns the next step until no instance can write to the targets, and every instance that
+// it stopped has the desired state active again.
 func (s situation) quiesce() (next step, due bool) {
 	r := s.restore
 	var running, stopped []string
@@ -102,8 +102,9 @@ func (s situation) quiesce() (next step, due bool) {
 	return next, due
 }
 
-// mayWrite reports whether an instance may be running. One that is scheduled and wanted has
-// received no start, because the rollback has stopped all that were scheduled then.
+// mayWrite reports whether an instance may be running. A scheduled instance whose desired state is
+// active has not been sent a start, because the rollback stopped all that were scheduled when it
+// began.
 func mayWrite(i cluster.Instance) bool {
 	waits := i.State == cluster.Scheduled && i.Desired == cluster.WantActive
 	return i.Node != "" && !state.Ended(i.State) && !waits

@@ -245,7 +245,7 @@ func TestSnapshotGivesUpOnMissingNode(t *testing.T) {
 	})
 }
 
-// checkQuiet checks what holds when all work is done.
+// checkQuiet checks the invariants once all work is done.
 func (w *world) checkQuiet() {
 	w.Helper()
 	view := w.db.Latest()
@@ -279,7 +279,7 @@ func (w *world) checkQuiet() {
 	}
 }
 
-// The world checks each restore and each start. In the end, all must come to rest.
+// The world checks each restore and each start. In the end, the system must converge.
 func TestRandomHistories(t *testing.T) {
 	finished := 0
 	for seed := range uint64(60) {
@@ -332,7 +332,7 @@ func (w *world) retry(r cluster.Restore) {
 	w.begin(target, restore.Request{Retry: true})
 }
 
-// randomAct does what a user or a failure might. Refusals are part of that.
+// randomAct performs a random user action or failure. Actions may be refused.
 func (w *world) randomAct(random *rand.Rand, halted map[string]bool) {
 	pick := func(names ...string) string { return names[random.IntN(len(names))] }
 	instance, volume, copied := pick("db", "db", "x"), pick("data", "data", "x-data"), pick("first", "s", "t", "nightly")

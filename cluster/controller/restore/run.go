@@ -1,7 +1,7 @@
-// Package restore is the loop that carries out restores, which package subject begins. It stops
-// what uses the targets, waits for the snapshot that keeps their data, and has a node replace that.
-// No instance starts with a target meanwhile, or after a failure that has left it without data.
-// Start reading at plan.
+// Package restore is the control loop that executes restores, which package subject creates. It
+// stops the instances that use the targets, waits for a snapshot of the old data, and tells a node
+// to replace that data. No instance starts with a target meanwhile, or after a failure that left
+// the target without data. Start reading at plan.
 package restore
 
 import (
@@ -31,7 +31,7 @@ type runner struct {
 // Run is the loop.
 func Run(ctx context.Context, env loop.Env) error {
 	l := &runner{env: env, calls: loop.NewCalls(env)}
-	// A restore that has begun must end on a full disk, too, because instances wait for it.
+	// Restores must finish even if the store's disk is full, because instances wait for them.
 	return loop.Supervise(store.MakingRoom(ctx), env, l.round, state.Restores, state.Snapshots, state.Instances, state.Volumes, state.Nodes)
 }
 
@@ -41,7 +41,7 @@ func (l *runner) round(ctx context.Context, workers *loop.Workers) (due time.Tim
 		s := look(view, r)
 		switch next := plan(s); {
 		case next.action == run:
-			// The task begins again without a target that is deleted.
+			// The key changes when a target is deleted, which restarts the task without it.
 			workers.Keep(fmt.Sprint(r.ID, "/", len(s.restore.Parts)), func(ctx context.Context) error { return l.run(ctx, r.ID) })
 		case next.action == wait && state.Clip(next.reason) == r.Reason:
 		case next.action == place && s.chooseNode(view) == "" && r.Reason == s.noNode():
@@ -137,8 +137,8 @@ func noteOn(id string) func(store.Tx, loop.Status) error {
 	}
 }
 
-// markDamaged marks the repository of a backup that could not be restored. It asks for a full
-// verification, which removes the mark if the fault was not the repository's.
+// markDamaged marks a repository as damaged after a failed restore. It requests a full
+// verification, which clears the mark if the repository is intact.
 func markDamaged(tx store.Tx, backup string, failure error) error {
 	b, _ := state.Backups.Get(tx, backup)
 	r, err := state.Repositories.Get(tx, b.Repository)

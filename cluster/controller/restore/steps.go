@@ -16,7 +16,7 @@ import (
 // instancesPerStep keeps a transaction within the store's limits.
 const instancesPerStep = 16
 
-// advance takes the next step of a restore, unless that is its task.
+// advance executes the next step of a restore, unless that step is the node's task.
 func advance(tx store.Tx, s situation) error {
 	next := plan(s)
 	next.instances = next.instances[:min(len(next.instances), instancesPerStep)]
@@ -50,7 +50,7 @@ func advance(tx store.Tx, s situation) error {
 	return state.Restores.Put(tx, *r)
 }
 
-// turn stops an instance for a restore, or wants it again.
+// turn stops an instance for a restore, or restarts it.
 func turn(r *cluster.Restore, i *cluster.Instance, how action) {
 	switch {
 	case how == stop && i.Desired == cluster.WantActive:
@@ -77,8 +77,8 @@ func (s *situation) changeVolumes(tx store.Tx, change func(*cluster.Volume)) (er
 	return err
 }
 
-// chooseNode returns the node for a restore: where its targets are or must be, or else any that
-// suits it and its instances. It is empty if there is none.
+// chooseNode returns the node for a restore: the one that has or must have its targets, or else any
+// node that suits the restore and its instances. It returns "" if there is none.
 func (s *situation) chooseNode(r store.Reader) string {
 	node := s.restore.Node
 	for _, v := range s.volumes {
@@ -142,7 +142,7 @@ type outcome int
 
 const (
 	unchanged outcome = iota
-	unasked           // its task could not be sent; one of an earlier leader may have run
+	unasked           // the task was not sent, but an earlier leader may have run it
 	unknown
 )
 
@@ -159,7 +159,7 @@ func (s *situation) fail(tx store.Tx, reason string, targets outcome) (err error
 	case targets == unasked:
 		predicate = "has failed: "
 	case s.before != nil && s.before.State != cluster.CopyLost && subject.CheckUnused(tx, r.Tenant, s.before.ID) == nil:
-		s.before.State = cluster.CopyDeleting // it has only what the targets still have
+		s.before.State = cluster.CopyDeleting // it only duplicates the targets' data
 		err = state.Snapshots.Put(tx, *s.before)
 	}
 	return errors.Join(err,

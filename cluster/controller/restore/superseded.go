@@ -19,9 +19,9 @@ import (
 // askAgain is how often a node is asked whether it has deleted its copy of an instance.
 const askAgain = time.Second
 
-// setAside keeps, as deletions, whatever the node has of targets that no snapshot keeps. The node
-// may be the one that they were lost with, and its copies may be newer than the source. It returns
-// the ids of those deletions.
+// setAside turns the node's existing copies of the targets into deletions, unless a snapshot keeps
+// them, and returns the deletions' ids. The node may be a lost one that has returned, so its copies
+// may be newer than the source.
 func (l *runner) setAside(ctx context.Context, r cluster.Restore) (deletions []string, err error) {
 	for {
 		request := look(l.env.Store.Latest(), r).superseded(l.env.Site)
@@ -47,8 +47,8 @@ func (l *runner) setAside(ctx context.Context, r cluster.Restore) (deletions []s
 	}
 }
 
-// superseded lists the targets and their instances of which the node may have a copy from before
-// a loss. It is pure.
+// superseded lists the targets, and their instances, that the node may still have from before it
+// was lost. It is pure.
 func (s situation) superseded(site state.Site) task.SetAside {
 	r := s.restore
 	request := task.SetAside{Restore: r.ID, Keep: max(site.KeepDeleted, subject.KeepUnreplaced), Deletions: map[string]string{}}

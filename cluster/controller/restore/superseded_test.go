@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/task"
 )
 
-// Even if the restore then fails, which makes that copy the only one.
+// The returned node's copy is kept even if the restore then fails, which makes it the only copy.
 func TestCopyOnAReturnedNodeIsKeptBeforeItIsReplaced(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.withDatabase()

@@ -44,7 +44,7 @@ type world struct {
 	writes   int
 	// the ids of the volumes and instances of which every node has a copy from before a loss
 	superseded []string
-	// fault, if not nil, is asked before and after the work of each task.
+	// fault, if not nil, is called before and after each task's work, and may fail it.
 	fault func(request task.Request, after bool) error
 }
 
@@ -408,7 +408,7 @@ func (w *world) setNode(id string, to cluster.NodeState, evacuated bool) {
 	})
 }
 
-// lose does what `evacuate --lost` does.
+// lose simulates `evacuate --lost`.
 func (w *world) lose(node string) {
 	w.setNode(node, cluster.NodeMissing, true)
 	w.mu.Lock()
@@ -460,7 +460,7 @@ func (w *world) expectRestore(id string, want cluster.CopyState, finished bool) 
 	return r
 }
 
-// expectData compares the data of a volume with what a copy has of the volume "data".
+// expectData compares a volume's data with a copy of the volume "data".
 func (w *world) expectData(volume, ref string) {
 	w.Helper()
 	c, err := subject.Find(w.db.Latest(), tenant, ref)

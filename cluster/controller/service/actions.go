@@ -169,7 +169,7 @@ func Delete(tx store.Tx, s *cluster.Service) error {
 	return errors.Join(RememberMounts(tx, *s), state.DetachServiceIPs(tx, s.ID), state.Services.Put(tx, *s))
 }
 
-// Purge is [Delete], and erases the own data of the instances at once.
+// Purge is like [Delete], but erases the instances' own data at once.
 func Purge(tx store.Tx, s *cluster.Service) error {
 	if s.Purge = true; s.Deleting {
 		return state.Services.Put(tx, *s)

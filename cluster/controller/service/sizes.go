@@ -13,8 +13,8 @@ func hasRootDisk(spec cluster.WorkloadSpec) bool {
 	return spec.Kind == cluster.KindVM && !spec.BootsFromVolume()
 }
 
-// onlyResized reports whether two lists of volumes differ only in size_mib, and lead to the same
-// volumes. A VM's disks are told apart by their sizes, so it may have only one.
+// onlyResized reports whether two volume lists differ only in size_mib, and resolve to the same
+// volumes. A VM's disks are identified by size, so a VM qualifies only with a single disk.
 func onlyResized(from, to cluster.WorkloadSpec) bool {
 	own := slices.DeleteFunc(slices.Clone(to.Volumes), func(v cluster.VolumeSpec) bool { return !state.PerNumber(v) })
 	return (to.Kind != cluster.KindVM || len(own) == 1) && slices.EqualFunc(from.Volumes, to.Volumes, func(a, b cluster.VolumeSpec) bool {
@@ -23,7 +23,7 @@ func onlyResized(from, to cluster.WorkloadSpec) bool {
 	})
 }
 
-// growVolumes gives the existing volumes of a number the sizes of the current revision.
+// growVolumes grows the existing volumes of one instance number to the current revision's sizes.
 func growVolumes(tx store.Tx, s cluster.Service, number int) error {
 	for k, name := range state.VolumeNames(tx, s.Tenant, state.MemberName(s, number), s.Current.Spec) {
 		if name == "" {

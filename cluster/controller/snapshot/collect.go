@@ -18,13 +18,13 @@ import (
 const (
 	collectEvery = time.Hour
 	retryCollect = time.Minute
-	// restPerNode follows a round, which looks at every node, so that it takes a small share of the
-	// processor in a cluster of any size.
+	// restPerNode, times the number of nodes, is the delay after a round. A round scans every node,
+	// so this bounds its share of CPU time in a cluster of any size.
 	restPerNode = 100 * time.Microsecond
 )
 
-// Collect is the loop that compares what nodes have of snapshots and restores with the store: when
-// a node connects, and then every hour.
+// Collect is the loop that garbage-collects nodes' snapshots and the leftovers of restores, by
+// comparing them with the store when a node connects, and then every hour.
 func Collect(ctx context.Context, env loop.Env) error {
 	if env.Tasks == nil {
 		<-ctx.Done()
@@ -54,8 +54,8 @@ func (l runner) collectLater(ctx context.Context, node string) error {
 	return nil
 }
 
-// collect relies on the order of things: a row exists before a node hears of its data, and a
-// snapshot is ready only after its node has it.
+// collect relies on two orderings: a row exists before a node hears of its data, and a snapshot is
+// ready only after its node has it.
 func (l runner) collect(ctx context.Context, node string) error {
 	call := func(request task.Request) (task.Result, error) {
 		return l.calls.Run(ctx, loop.Call{Node: node, Request: request, Patience: retryCollect})
@@ -86,7 +86,7 @@ func (l runner) collect(ctx context.Context, node string) error {
 	return err
 }
 
-// compare recovers a lost snapshot that its node has, and loses a ready one that it lacks.
+// compare marks a lost snapshot as ready if its node has it, and a ready one as lost if not.
 func (l runner) compare(ctx context.Context, then cluster.Snapshot, has bool) error {
 	if has && then.State != cluster.CopyLost || !has && then.State != cluster.CopyReady {
 		return nil
@@ -104,8 +104,8 @@ func (l runner) compare(ctx context.Context, then cluster.Snapshot, has bool) er
 	})
 }
 
-// leftovers is the part of a node's stock that no row needs. A restored store that is not settled
-// does not know all rows, so nothing is left over for it.
+// leftovers returns the part of a node's stock that no row needs. It returns nothing until a
+// restored store is settled, because that store may lack rows.
 func leftovers(r store.Reader, node string, stock task.Stock) (unknown task.Stock) {
 	if state.Restored(r) {
 		return unknown

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// patience is how long a snapshot waits for a node that is away. Later it would no longer have
-	// the data that was asked for.
+	// patience is how long a snapshot waits for a disconnected node. Any later, it would not
+	// capture the data that the user asked for.
 	patience = 5 * time.Minute
 	// retryErase is the pause after a node has failed to erase a snapshot.
 	retryErase = 10 * time.Second
@@ -33,7 +33,8 @@ const (
 	cancel // its rollback has ended without it
 )
 
-// plan decides what a snapshot needs. rollback is the restore that it names; zero if that is gone.
+// plan returns a snapshot's next action. rollback is the restore in s.Restore; zero if that is
+// gone.
 func plan(s cluster.Snapshot, rollback cluster.Restore) action {
 	switch {
 	case s.State == cluster.CopyDeleting:
@@ -83,7 +84,7 @@ func planOf(r store.Reader, s cluster.Snapshot) action {
 	return plan(s, rollback)
 }
 
-// due returns a snapshot if it needs an action.
+// due returns a snapshot, and whether its next action is the given one.
 func due(r store.Reader, id string, next action) (cluster.Snapshot, bool) {
 	s, err := state.Snapshots.Get(r, id)
 	return s, err == nil && planOf(r, s) == next
@@ -114,7 +115,7 @@ func note(id string, next action) func(store.Tx, loop.Status) error {
 	}
 }
 
-// take has a node take a snapshot, and records the outcome.
+// take tells a node to take a snapshot, and records the outcome.
 func (l runner) take(ctx context.Context, id string) error {
 	view := l.env.Store.Latest()
 	s, is := due(view, id, take)
@@ -138,7 +139,7 @@ func (l runner) take(ctx context.Context, id string) error {
 		if !errors.Is(failure, cluster.ErrOverQuota) && !errors.Is(failure, subject.ErrNoData) {
 			return failure
 		}
-		// Otherwise it is collected.
+		// If this fails, Collect erases the snapshot later.
 		_, _ = l.calls.Run(ctx, loop.Call{Node: s.Node, Request: eraseRequest(s), Patience: time.Nanosecond})
 	}
 	if ctx.Err() != nil {
@@ -193,7 +194,8 @@ func succeed(tx store.Tx, s cluster.Snapshot, of cluster.Subject, result task.Re
 	return errors.Join(state.Snapshots.Update(tx, s), tell(tx, s, cluster.Info, "SnapshotTaken", fmt.Sprintf("of %s %s was taken.", noun, cmp.Or(name, id))))
 }
 
-// fail keeps the row, so that its tenant sees the reason, and returns its quota.
+// fail marks a snapshot as failed, and releases its quota. The row stays, so that the tenant sees
+// the reason.
 func fail(tx store.Tx, s cluster.Snapshot, failure error) error {
 	if err := state.GiveBack(tx, s.Tenant, cluster.Usage{DiskMiB: s.SizeMiB}); err != nil {
 		return err
@@ -206,8 +208,8 @@ func eraseRequest(s cluster.Snapshot) task.Request {
 	return task.Request{Key: s.ID, Tenant: s.Tenant, DeleteSnapshot: &task.DeleteSnapshot{ID: s.ID, Parts: s.Parts}}
 }
 
-// erase removes a snapshot when no node has it any more. A lost node that returns with it has it
-// collected.
+// erase deletes a snapshot from its node, and then removes its row. If the node is lost, Collect
+// erases the data when the node returns.
 func (l runner) erase(ctx context.Context, id string) error {
 	s, is := due(l.env.Store.Latest(), id, erase)
 	if !is {

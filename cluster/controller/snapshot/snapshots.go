@@ -1,5 +1,5 @@
-// Package snapshot has the use cases of snapshots, and the loop that has nodes take, delete and
-// collect them. Start reading at [Create] and plan.
+// Package snapshot implements the use cases of snapshots, and the loops that take, delete and
+// garbage-collect them on nodes. Start reading at [Create] and plan.
 package snapshot
 
 import (
@@ -17,7 +17,7 @@ import (
 
 // Request asks for a snapshot of either an instance or a volume, given by name or id.
 type Request struct {
-	Name     string // empty is made of the subject's name and the time
+	Name     string // defaults to the subject's name and the time
 	Instance string
 	Volume   string
 }

@@ -26,7 +26,7 @@ type Meta struct {
 	// Hidden rows are the cluster's own. Nobody lists, finds or watches them through the noun, and
 	// they do not count against the tenant's bound.
 	Hidden bool
-	// Managed rows are made for the tenant by the cluster, and do not count against its bound.
+	// Managed rows are created for the tenant by the cluster, and do not count against its bound.
 	Managed bool
 }
 
@@ -52,8 +52,8 @@ type Noun[T any] struct {
 	Bound   Bound // the most that one tenant may store
 	Cascade Cascade
 
-	// Disown, if not nil, replaces a row that is deleted with its tenant by a hidden one without a
-	// tenant, because a loop has yet to clean up after it.
+	// Disown, if not nil, converts a row to a hidden one without a tenant when the tenant is
+	// deleted, so that a loop can still clean up its data.
 	Disown func(T) T
 	// Shared lets the operator own rows too. A tenant's own name hides a public one.
 	Shared bool

@@ -12,8 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// BeginRestore stores a restore, of which the caller has set Tenant, Source, Instance, Parts, After
-// and, if the source is on a node, Node. It marks the targets, whose rows must exist.
+// BeginRestore stores a restore, and marks its targets, whose rows must exist. The caller sets
+// Tenant, Source, Instance, Parts, After and, if the source is on a node, Node.
 func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 	r.ID, r.State, r.Created = uuid.NewString(), cluster.CopyPending, time.Now().UTC()
 	for _, part := range r.Parts {
@@ -46,8 +46,8 @@ func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 	return r, errors.Join(Instances.Put(tx, i), Restores.Add(tx, r))
 }
 
-// RestoreOf returns the unfinished restore that an instance must wait for, because it replaces the
-// instance's own data or one of its volumes. Like peek, it costs a transaction no operation.
+// RestoreOf returns the unfinished restore of an instance's own data or of one of its volumes. Like
+// peek, it adds no operation to a transaction.
 func RestoreOf(r store.Reader, i cluster.Instance) (cluster.Restore, bool) {
 	if Restores.Len(r) == 0 {
 		return cluster.Restore{}, false
@@ -59,7 +59,7 @@ func RestoreOf(r store.Reader, i cluster.Instance) (cluster.Restore, bool) {
 	return peek(r, Restores, id), id != ""
 }
 
-// RestoreFeature is what a node needs to restore from a source.
+// RestoreFeature returns the feature that a node needs to restore from a source.
 func RestoreFeature(source cluster.RestoreSource) cluster.Feature {
 	switch {
 	case source.Backup != "":
@@ -88,12 +88,12 @@ func checkNotRestoring(v cluster.Volume) error {
 
 var unfinishedRestores = flag("unfinished", func(r cluster.Restore) bool { return r.Finished.IsZero() })
 
-// UnfinishedRestores yields the restores that their targets wait for, also failed ones.
+// UnfinishedRestores yields the restores that still block their targets, including failed ones.
 func UnfinishedRestores(r store.Reader) iter.Seq[cluster.Restore] {
 	return flagged(r, Restores.Table, unfinishedRestores)
 }
 
-// RestoreReason says why a target of an unfinished restore, given by its noun and name, waits.
+// RestoreReason explains why a target of an unfinished restore is waiting.
 func RestoreReason(r cluster.Restore, noun, name string) string {
 	if r.State != cluster.CopyFailed {
 		return "waits until its data is restored"

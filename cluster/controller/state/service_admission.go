@@ -206,7 +206,7 @@ func Fits(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) boo
 	return err != nil || i.Spec.Requirements.Resources().Fits(RoomBeside(r, overcommit, node, i.ID))
 }
 
-// RoomBeside is what the other instances on a node leave for one.
+// RoomBeside returns the capacity that a node's other instances leave for the given one.
 func RoomBeside(r store.Reader, overcommit cluster.Overcommit, node cluster.Node, instance string) cluster.Resources {
 	free := overcommit.Of(node.Capacity)
 	for other := range Instances.By(r, ByNode, node.ID) {

@@ -23,8 +23,8 @@ func Resizing(r store.Reader) (iter.Seq[cluster.Instance], iter.Seq[cluster.Volu
 	return flagged(r, Instances.Table, resizing), flagged(r, Volumes.Table, growing)
 }
 
-// GrowVolume raises the size of a volume within its tenant's quota, and stores it. Its disk follows
-// later. After an error the transaction must fail.
+// GrowVolume raises a volume's size within its tenant's quota, and stores the row. The disk grows
+// later. After an error the transaction must be aborted.
 func GrowVolume(tx store.Tx, v *cluster.Volume, mib int64) error {
 	if err := checkGrowth(tx, *v, mib); err != nil || mib == v.SizeMiB {
 		return err
@@ -64,7 +64,7 @@ func checkGrowth(r store.Reader, v cluster.Volume, mib int64) error {
 	return nil
 }
 
-// GrownEvent is the event of a volume that has its new size.
+// GrownEvent returns the event for a volume that has finished growing.
 func GrownEvent(v cluster.Volume) cluster.Event {
 	message := fmt.Sprintf("Volume %s has grown to %d MiB.", VolumeName(v), v.SizeMiB)
 	return cluster.Event{Severity: cluster.Info, Tenant: v.Tenant, Node: v.Node, Reason: "VolumeGrown", Message: message}

@@ -1,7 +1,7 @@
-// Package subject translates between a tenant's rows and copies of their data. It describes what a
-// snapshot or backup captures, and begins the restore of a copy into new or existing volumes and
-// instances. A copy is validated like a request, because anybody may have written a backup. Start
-// reading at [OfInstance], [CreateInstance] and [Rollback].
+// Package subject translates between a tenant's rows and copies of their data. It describes the
+// data that a snapshot or backup captures, and starts restoring a copy into new or existing volumes
+// and instances. Backups are untrusted input, so a copy is validated like a request. Start reading
+// at [OfInstance], [CreateInstance] and [Rollback].
 package subject
 
 import (
@@ -16,10 +16,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// ErrNoData ends the ErrConflict for a subject that has nothing to copy.
+// ErrNoData is wrapped, together with ErrConflict, if a subject has nothing to copy.
 var ErrNoData = errors.New("has no data")
 
-// ErrRestoreFailed is in the ErrConflict for a subject that waits until a user retries its restore.
+// ErrRestoreFailed is wrapped, together with ErrConflict, if a subject waits for a user to retry
+// its restore.
 var ErrRestoreFailed = errors.New("waits for a retry of its failed restore")
 
 // Live is the data of a subject as it is now.
@@ -31,9 +32,9 @@ type Live struct {
 	SizeMiB int64 // of its disks and volumes; VOLUME directories are measured by the node
 }
 
-// OfInstance describes an instance's own data, and its volumes that include accepts (nil is all).
-// The Subject lists the other volumes, too. Errors are ErrConflict: the data is lost or changing,
-// or there is none (ErrNoData).
+// OfInstance describes an instance's own data, and the volumes that include accepts; nil accepts
+// all. The Subject also lists the other volumes. It returns ErrConflict if the data is lost or
+// changing, or if there is none (ErrNoData).
 func OfInstance(r store.Reader, i cluster.Instance, include func(cluster.Volume) bool) (Live, error) {
 	volumes := volumesOf(r, i.ID)
 	included := slices.DeleteFunc(slices.Clone(volumes), func(v cluster.Volume) bool { return include != nil && !include(v) })
@@ -89,7 +90,7 @@ func UsersOptedOut(v cluster.Volume, instance func(id string) cluster.Instance) 
 }
 
 // ReplacesRootDisk reports whether an ephemeral volume is the root disk of a VM that was restored
-// without its image. A workload's own ephemeral volumes are not named by their ids.
+// without its image. A workload never refers to its own ephemeral volumes by id.
 func ReplacesRootDisk(v cluster.Volume, i cluster.Instance) bool {
 	return i.Spec.BootsFromVolume() && len(i.Spec.Volumes) > 0 && i.Spec.Volumes[0].Volume == v.ID
 }
@@ -118,7 +119,7 @@ func hasOwnData(i cluster.Instance) bool {
 	return i.Kind == cluster.KindContainer && i.ImageVolumes != cluster.NoImageVolumes && i.ImageVolumes != cluster.CoveredImageVolumes
 }
 
-// describe captures those of the volumes that exist.
+// describe builds a capture of the given volumes, skipping those that no node has created yet.
 func describe(r store.Reader, of cluster.Subject, volumes []cluster.Volume, own bool) Live {
 	live := Live{Subject: of}
 	var users []string
@@ -156,7 +157,7 @@ func volumesOf(r store.Reader, instance string) (volumes []cluster.Volume) {
 	return volumes
 }
 
-// placeIn is the first place of a volume in an instance. Without an instance it is any place.
+// placeIn returns a volume's first mount in an instance, or any mount if i is nil.
 func placeIn(v cluster.Volume, i *cluster.Instance) cluster.VolumePlace {
 	if i != nil {
 		for _, place := range v.PlacesIn(i.ID) {
@@ -176,8 +177,8 @@ func rootDiskMiB(i cluster.Instance) int64 {
 
 func mebibytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// CheckNode returns ErrConflict if a node lacks a feature that a task needs. A node that has yet to
-// report itself passes.
+// CheckNode returns ErrConflict if a node lacks a feature that a task needs. A node that has not
+// yet reported its features passes.
 func CheckNode(r store.Reader, id string, feature cluster.Feature) error {
 	n, err := state.Nodes.Get(r, id)
 	if err != nil || len(n.Kinds) == 0 || slices.Contains(n.Features, feature) {
@@ -201,9 +202,9 @@ func isRequired(n cluster.Node, needs cluster.Requirements) bool {
 	return (needs.Node == "" || needs.Node == n.ID) && (needs.Hostname == "" || cluster.IsHost(needs.Hostname, n.Hostname))
 }
 
-// ChooseNode returns a connected compute node with a feature, on which the instances could run. It
-// prefers the one with most disk space beside its volumes. An evacuated node is the last resort for
-// work in Ceph, and gets no data. It is empty if there is none.
+// ChooseNode returns a connected compute node that has a feature and could run the instances, or ""
+// if there is none. It prefers the node with the most disk space left after its volumes. An
+// evacuated node is chosen only for work in Ceph, and only as a last resort.
 func ChooseNode(r store.Reader, feature cluster.Feature, ceph bool, instances ...cluster.Instance) (id string) {
 	var best [2]int64
 	for n := range state.Nodes.All(r) {

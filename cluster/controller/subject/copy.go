@@ -140,8 +140,9 @@ func validPart(p cluster.Part) bool {
 	return false
 }
 
-// leastMiB is the smallest volume or disk that takes a part. The quota covers all that a backup
-// brings into the cluster, although a directory may be larger than its volume's size.
+// leastMiB returns the smallest volume or disk size that can hold a part. A directory may be larger
+// than its volume, so for a backup the actual size counts: the quota must cover all data that
+// enters the cluster.
 func (c Copy) leastMiB(p cluster.Part) int64 {
 	if c.Source.Backup != "" || p.Content == cluster.ContentDisk {
 		return max(1, p.SizeMiB, mebibytes(p.Bytes))
@@ -158,7 +159,8 @@ func (c Copy) partOf(volume string) (cluster.Part, bool) {
 	return c.Parts[at], true
 }
 
-// ownParts returns the parts that are an instance's own data, and refuses those of another kind.
+// ownParts returns the parts that are an instance's own data. It refuses parts that do not fit the
+// workload's kind.
 func (c Copy) ownParts(spec cluster.WorkloadSpec) (own []cluster.Part, err error) {
 	for _, p := range c.Parts {
 		switch {
@@ -175,13 +177,13 @@ func (c Copy) ownParts(spec cluster.WorkloadSpec) (own []cluster.Part, err error
 	return own, nil
 }
 
-// Title is what messages call a subject: instance db.
+// Title names a subject in messages, such as "instance db".
 func Title(s cluster.Subject) string {
 	noun, id, name := s.Identify()
 	return noun + " " + cmp.Or(name, id)
 }
 
-// PartName is what users call a part: the name of its volume, its path, or its role.
+// PartName names a part for users: by its volume's name, its path, or its role.
 func PartName(p cluster.Part) string {
 	if p.Role == cluster.PartVolume {
 		return cmp.Or(p.Name, p.Target, p.Volume)
@@ -216,7 +218,7 @@ func (c Copy) local(p cluster.Part) bool {
 	return c.Source.Backup == "" && p.Storage != cluster.StorageCeph
 }
 
-// checkBeside refuses volumes that keep their instance away from the copy's node.
+// checkBeside refuses volumes that tie their instance to a node other than the copy's.
 func (c Copy) checkBeside(volumes []cluster.Volume) error {
 	remedy := "use a backup, or create a new instance with --from"
 	if c.Source.Deletion != "" {

@@ -19,16 +19,16 @@ import (
 type VolumeOptions struct {
 	Name    string          // empty leaves it without one
 	Part    string          // see PartName; may be empty if the copy has only one
-	SizeMiB int64           // zero is that of the part
-	Storage cluster.Storage // empty is that of the part; only a backup can go to another
+	SizeMiB int64           // defaults to the part's size
+	Storage cluster.Storage // defaults to the part's storage; only a backup can be restored to another
 	Project string          // that owns it
 
 	NoBackup bool
 }
 
-// CreateVolume creates a volume of the copy's tenant, and begins to restore one part into it. A
-// deleted volume that keeps its name also keeps its project. After an error the transaction must
-// fail.
+// CreateVolume creates a volume for the copy's tenant, and starts restoring one part into it. A
+// volume that is undeleted under its old name keeps its project. After an error the transaction
+// must be aborted.
 func CreateVolume(tx store.Tx, site state.Site, c Copy, options VolumeOptions) (cluster.Volume, cluster.Restore, error) {
 	if err := c.check(); err != nil {
 		return cluster.Volume{}, cluster.Restore{}, err
@@ -46,8 +46,8 @@ func CreateVolume(tx store.Tx, site state.Site, c Copy, options VolumeOptions) (
 	return v, r, err
 }
 
-// addVolume stores the volume for a part, and returns the part with that target. The volume counts
-// as made, so that no node ever creates it empty.
+// addVolume stores a new volume for a part, and returns the part with that volume as its target.
+// The volume is marked as Made, so that no node ever creates it empty.
 func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options VolumeOptions, ephemeral bool) (cluster.Volume, cluster.Part, error) {
 	v := cluster.Volume{
 		ID:        uuid.NewString(),
@@ -95,7 +95,7 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 	return v, into(part, v), state.Volumes.Add(tx, v)
 }
 
-// into directs a part to a volume.
+// into returns the part with a volume as its target.
 func into(p cluster.Part, v cluster.Volume) cluster.Part {
 	p.Role, p.Volume, p.Name, p.Storage, p.SizeMiB = cluster.PartVolume, v.ID, v.Name, v.Storage, v.SizeMiB
 	return p
@@ -105,11 +105,11 @@ func invalidName(name string) error {
 	return cluster.Problems{{Path: "name", Problem: fmt.Sprintf("%.80q must be 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end", name)}}
 }
 
-// CreateInstance creates an instance of the copy's tenant as the copy describes it, and begins to
-// restore its data. It belongs to no service or job. An empty name is that of the original. Its
-// volumes are new, but an undeleted instance gets back those that outlived it. Restore.Warnings say
-// how it differs from the original. The Restore is zero if the copy has no parts. After an error
-// the transaction must fail.
+// CreateInstance creates an instance for the copy's tenant from the copy's description, and starts
+// restoring its data. The instance belongs to no service or job. name defaults to the original's.
+// Its volumes are new, except that an undeleted instance gets back those that still exist.
+// Restore.Warnings list the differences from the original. The Restore is zero if the copy has no
+// parts. After an error the transaction must be aborted.
 func CreateInstance(tx store.Tx, site state.Site, c Copy, name string) (cluster.Instance, cluster.Restore, error) {
 	if c.Subject.Instance == nil {
 		return cluster.Instance{}, cluster.Restore{}, fmt.Errorf("%w: %s holds a volume, not an instance; use `ciao create volume --from`", cluster.ErrInvalid, c.Title)
@@ -141,7 +141,7 @@ func CreateInstance(tx store.Tx, site state.Site, c Copy, name string) (cluster.
 
 func isOwn(p cluster.Part) bool { return p.Role != cluster.PartVolume }
 
-// builder collects a new instance from a copy. It trusts nothing in old.
+// builder assembles a new instance from a copy. It treats old as untrusted input.
 type builder struct {
 	Copy
 	tx   store.Tx
@@ -250,7 +250,7 @@ func (b *builder) volumeFor(old cluster.Volume) (cluster.VolumeSpec, error) {
 	return entry, nil
 }
 
-// freeName is the name of the volume that takes the place of one with that name; empty for none.
+// freeName returns an unused name for the copy of the volume named old, or "" if there is none.
 func (b *builder) freeName(old string) string {
 	for _, name := range []string{old, b.name + "-" + old} {
 		if _, taken := state.PeekVolume(b.tx, b.Tenant, name); cluster.ValidName(name) && !taken && (b.name == b.old.Name || name != old) {
@@ -274,8 +274,8 @@ func (b *builder) addOwnData() error {
 	return err
 }
 
-// adapt removes what would keep the instance from running: nodes that are gone or lack its data,
-// and the groups and ports of an original that still exists.
+// adapt removes settings that would keep the instance from running: a required node that is gone or
+// lacks the data, and groups and ports that an existing original or its service uses.
 func (b *builder) adapt() error {
 	needs := &b.spec.Requirements
 	pinned, possible := needs.Node != "" || needs.Hostname != "", false
@@ -316,7 +316,7 @@ func (b *builder) validate() error {
 	return cluster.Wrap(problems.Err(), "the instance in %s", b.Title)
 }
 
-// admit creates the instance, and its row at once, so that the restore can mark it.
+// admit creates the instance and expands its batch at once, so that the restore can mark its row.
 func (b *builder) admit() (cluster.Instance, error) {
 	recipe := cluster.Recipe{Name: b.name, Spec: b.spec, Image: b.image}
 	template, err := b.site.TemplateOf(b.tx, b.Tenant, recipe)

@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// CheckCanGet refuses an instance of a service that cannot get the own data of a deleted one.
+// CheckCanGet returns an error if a service's instance cannot take a deleted instance's own data.
 func CheckCanGet(r store.Reader, i cluster.Instance, d cluster.Deletion) error {
 	target := InstanceTarget(r, i)
 	_, err := target.match(FromDeletion(d))
@@ -29,7 +29,7 @@ func CheckVolumesOf(r store.Reader, deleted Copy) error {
 	return deleted.checkBeside(volumes)
 }
 
-// survivor returns the volume that an undeleted instance gets in place of one that it had.
+// survivor returns the existing volume that an undeleted instance gets for one that it had.
 func survivor(r store.Reader, tenant string, old cluster.Volume) (cluster.Volume, bool) {
 	for _, ref := range []string{old.ID, old.Name} {
 		if v, exists := state.PeekVolume(r, tenant, ref); exists && v.State != cluster.VolumeDeleting && !old.Ephemeral {
@@ -39,9 +39,9 @@ func survivor(r store.Reader, tenant string, old cluster.Volume) (cluster.Volume
 	return cluster.Volume{}, false
 }
 
-// GiveAwaited begins to restore the deletion, if any, that waits for the instance which a service
-// has just created with that name. If it cannot get the data, it starts without, and the deletion
-// stays.
+// GiveAwaited starts restoring the deletion, if any, that awaits the instance that a service has
+// just created. If the instance cannot take the data, it starts without it, and the deletion is
+// kept.
 func GiveAwaited(tx store.Tx, tenant, name string) error {
 	for _, d := range slices.Collect(state.Deletions.By(tx, state.ByAwaited, tenant+"/"+name)) {
 		i, err := state.Instances.Find(tx, tenant, name)
@@ -59,15 +59,15 @@ func GiveAwaited(tx store.Tx, tenant, name string) error {
 			}
 		}
 		r, _ := InstanceTarget(tx, i).match(FromDeletion(d))
-		r.Warnings = slices.DeleteFunc(r.Warnings, func(string) bool { return len(r.Parts) == len(d.Parts) }) // only of its volumes, which stay
+		r.Warnings = slices.DeleteFunc(r.Warnings, func(string) bool { return len(r.Parts) == len(d.Parts) }) // they concern only its volumes
 		_, err = FromDeletion(d).begin(tx, r, "instance "+name)
 		return err
 	}
 	return nil
 }
 
-// Consume removes the parts that a successful restore has taken from its deletion, if it has one,
-// and purges the deletion when none is left.
+// Consume removes the restored parts from a successful restore's source, if that is a deletion. It
+// purges the deletion when no part is left.
 func Consume(tx store.Tx, r cluster.Restore) error {
 	d, err := state.Deletions.Get(tx, r.Source.Deletion)
 	if err != nil || d.Purging || len(r.Parts) == 0 {

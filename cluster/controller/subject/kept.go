@@ -11,13 +11,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// KeepUnreplaced is the least retention of data that a lost node brings back before the restore
-// that is to replace it has succeeded. It may be the only copy.
+// KeepUnreplaced is the minimum retention of data on a lost node that returns before the data was
+// restored elsewhere. It may be the only copy.
 const KeepUnreplaced = 30 * 24 * time.Hour
 
-// Superseded reports whether a node's copy of an instance that waits for a restore, if it has one,
-// is from before the instance left it: the instance is elsewhere, or has not run since it was
-// placed there again.
+// Superseded reports whether any copy that a node has of a restoring instance is stale: the
+// instance is on another node, or has not run since it was placed back on this one.
 func Superseded(i cluster.Instance, node string) bool {
 	return i.Node != node || i.State == cluster.Scheduled && !i.Bound
 }
@@ -31,8 +30,9 @@ func DeletedVolume(id string, v cluster.Volume, node string) cluster.Deletion {
 	return cluster.Deletion{ID: id, Tenant: v.Tenant, Node: node, Subject: cluster.Subject{Volumes: []cluster.Volume{v}}, Parts: []cluster.Part{part}}
 }
 
-// RecordDeletion stores a deletion once, whatever the tenant's bounds. One that is not wanted is
-// purged: its node was told to keep it before the user asked to purge it.
+// RecordDeletion stores a deletion, regardless of the tenant's limits. It is idempotent. Unless
+// wanted is set, the deletion is purged at once: the user asked for that after the node was told to
+// keep the data.
 func RecordDeletion(tx store.Tx, d cluster.Deletion, keep time.Duration, wanted bool) error {
 	if !cluster.ValidID(d.ID) || state.Deletions.Has(tx, d.ID) {
 		return nil
@@ -50,7 +50,7 @@ func RecordDeletion(tx store.Tx, d cluster.Deletion, keep time.Duration, wanted 
 	return errors.Join(state.PutEvent(tx, event), state.Deletions.Put(tx, d))
 }
 
-// DeletionEvent is an event whose message has the deleted data as its subject.
+// DeletionEvent returns an event with the message "The deleted data of NOUN NAME " + predicate.
 func DeletionEvent(d cluster.Deletion, severity cluster.Severity, reason, predicate string) cluster.Event {
 	noun, id, name := d.Subject.Identify()
 	event := cluster.Event{Severity: severity, Tenant: d.Tenant, Node: d.Node, Reason: reason}

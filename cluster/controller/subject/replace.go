@@ -19,9 +19,9 @@ type replacement struct {
 	tx      store.Tx
 	c       Copy
 	restore cluster.Restore
-	users   []string         // instances that have the data
+	users   []string         // instances that use the data
 	present []cluster.Volume // targets that have data to keep
-	failed  []string         // restores that are given up
+	failed  []string         // failed restores that this one supersedes
 }
 
 func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options RollbackOptions) (cluster.Restore, error) {
@@ -65,7 +65,7 @@ func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options Rollback
 	return r, keep(tx, r, live)
 }
 
-// supersede gives up the restore that a target waits for, which must have failed.
+// supersede detaches a target from its previous restore, which must have failed.
 func (p *replacement) supersede(id *string, title string) error {
 	if *id == "" {
 		return nil
@@ -77,8 +77,8 @@ func (p *replacement) supersede(id *string, title string) error {
 	return nil
 }
 
-// checkFailedAreCovered keeps the targets of a failed restore together, so that a retry of the rest
-// cannot mix two copies.
+// checkFailedAreCovered requires a new restore to cover all targets of the failed ones, so that
+// retrying the rest cannot mix two copies.
 func (p *replacement) checkFailedAreCovered() error {
 	for _, id := range p.failed {
 		if old, err := state.Restores.Get(p.tx, id); err == nil {
@@ -90,8 +90,8 @@ func (p *replacement) checkFailedAreCovered() error {
 	return nil
 }
 
-// checkFailedHaveKept refuses to replace data that a failed restore was to keep as a snapshot, and
-// has not. Nothing copies its targets any more.
+// checkFailedHaveKept refuses to replace data if a failed restore could not snapshot it first. No
+// later attempt takes that snapshot.
 func (p *replacement) checkFailedHaveKept(options RollbackOptions) error {
 	for _, id := range p.failed {
 		old, _ := state.Restores.Get(p.tx, id)
@@ -162,8 +162,8 @@ func (p *replacement) prepareInstance() error {
 	return cmp.Or(p.supersede(&i.Restoring, title), p.checkPlace(title, i.Node, own), state.Instances.Put(p.tx, i))
 }
 
-// resetLost replaces the lost volumes that no copy holds by new ones, so that their instance can
-// start on another node.
+// resetLost recreates lost volumes that are ephemeral or excluded from backups, so that their
+// instance can start on another node.
 func (p *replacement) resetLost(t Target) error {
 	for _, old := range t.Volumes {
 		v, err := state.Volumes.Get(p.tx, old.ID)
@@ -179,8 +179,8 @@ func (p *replacement) resetLost(t Target) error {
 	return nil
 }
 
-// stop stops an instance that may have received its start. One that has failed is started again.
-// More instances may share a volume than a transaction can change; the restore loop stops the rest.
+// stop stops an instance that may have been sent a start, and restarts a failed one. If a volume
+// has more sharers than one transaction can change, the restore loop stops the rest.
 func (p *replacement) stop(id string) error {
 	const mostOperations = store.MaxOperations * 3 / 4
 	full := p.tx.Operations() >= mostOperations
@@ -214,7 +214,8 @@ func (p *replacement) stop(id string) error {
 	return state.Instances.Put(p.tx, i)
 }
 
-// keep adds the snapshot that a restore waits for. Its parts are those to capture.
+// keep adds the before-rollback snapshot, which the restore waits for. Its Parts list the data to
+// capture.
 func keep(tx store.Tx, r cluster.Restore, live Live) error {
 	s := cluster.Snapshot{
 		ID:      r.After,
@@ -235,7 +236,7 @@ func keep(tx store.Tx, r cluster.Restore, live Live) error {
 	return err
 }
 
-// Replaced describes the data that the snapshot of a rollback is to keep.
+// Replaced describes the data that a before-rollback snapshot captures.
 func Replaced(r store.Reader, s cluster.Snapshot) Live {
 	volumes := slices.DeleteFunc(slices.Clone(s.Subject.Volumes), func(v cluster.Volume) bool {
 		_, kept := FromSnapshot(s).partOf(v.ID)

@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Target is an existing instance with its volumes, or one volume, as a rollback finds it.
+// Target is the current state of a rollback's target: an instance with its volumes, or one volume.
 type Target cluster.Subject
 
 // InstanceTarget returns an instance as a Target.
@@ -27,14 +27,14 @@ func (t Target) title() string { return Title(cluster.Subject(t)) }
 type RollbackOptions struct {
 	Discard bool // keep no snapshot of the data that is replaced
 
-	repeats bool // its first attempt has kept that data
+	repeats bool // a retry: the first attempt took that snapshot
 }
 
-// Rollback begins to replace the data of a target with that of a copy of it, or of a predecessor
-// with its name. It stops all instances that have the data; the restore starts them again. Lost
-// volumes go to another node, and failed restores of the target are given up. A volume that only
-// one of copy and target has stays as it is, with a warning. After an error the transaction must
-// fail.
+// Rollback starts replacing a target's data with a copy of the target, or of a predecessor with its
+// name. It stops all instances that use the data; the restore starts them again. Lost volumes move
+// to another node, and failed restores of the target are superseded. A volume that is only in the
+// copy or only in the target is skipped, with a warning. After an error the transaction must be
+// aborted.
 func Rollback(tx store.Tx, t Target, c Copy, options RollbackOptions) (cluster.Restore, error) {
 	if err := c.check(); err != nil {
 		return cluster.Restore{}, err
@@ -86,7 +86,7 @@ func Remaining(r store.Reader, restore cluster.Restore) cluster.Restore {
 	return restore
 }
 
-// LatestRef is what users write for the result of [Latest].
+// LatestRef is the name with which users select the result of [Latest].
 const LatestRef = "latest"
 
 // Latest returns the tenant's newest copy that a target can be rolled back to: a snapshot or a
@@ -162,7 +162,7 @@ func (t Target) predecessor(c Copy, v cluster.Volume) (cluster.Volume, bool) {
 	return cluster.Volume{}, false
 }
 
-// match directs the parts of a copy to a target. It is pure.
+// match maps the parts of a copy to the target's volumes and own data. It is pure.
 func (t Target) match(c Copy) (r cluster.Restore, err error) {
 	if !t.isOf(c) {
 		noun := "volume"

@@ -48,7 +48,7 @@ func open(t *testing.T) *store.DB {
 	return db
 }
 
-// forged is a backup of red that names blue's rows wherever it can.
+// forged is a backup of tenant red that refers to tenant blue's rows wherever it can.
 func forged() cluster.Backup {
 	i := cluster.Instance{ID: "old", Name: "db", Tenant: blue, Workload: blues, Service: blues, Node: "gone"}
 	i.Spec = cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "postgres", Volumes: []cluster.VolumeSpec{{Volume: blues, Target: "/x"}}}

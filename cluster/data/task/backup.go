@@ -9,16 +9,16 @@ import (
 
 // Repository is all that a node needs to open a restic repository.
 type Repository struct {
-	// ID is that of the cluster.Repository. A task takes a conflicting lock of another task with
-	// the same ID for abandoned, so never run Forget, Prune or VerifyPercent beside another writing
-	// task.
+	// ID is the id of the cluster.Repository. A task treats a conflicting lock from another task
+	// with the same ID as stale, so never run Forget, Prune or VerifyPercent concurrently with
+	// another writing task.
 	ID       string `json:"id,omitempty"`
 	Address  string `json:"address"`
 	Trusted  bool   `json:"trusted,omitempty"`   // see cluster.Repository
 	ReadOnly bool   `json:"read_only,omitempty"` // write nothing, not even a lock
 	Access   Access `json:"access"`
-	// addresses of the cluster's machines, which an untrusted Address must not lead to; a Runner
-	// sets them
+	// addresses of the cluster's machines, which an untrusted Address must not resolve to; set by
+	// the Runner
 	Machines []netip.Addr `json:"machines,omitempty"`
 }
 
@@ -38,8 +38,8 @@ const Damaged = "data in the repository is missing or corrupt; `restic check --r
 // ManifestVersion is the version of the format of backups (docs/develop/formats.md).
 const ManifestVersion = 1
 
-// Manifest describes a backup in its repository. It is written last, and only it makes a backup
-// count. Anybody may have written one that is read, so validate it like a request.
+// Manifest describes a backup in its repository. It is written last, so a backup without one is
+// incomplete. A manifest that is read back is untrusted input: validate it like a request.
 type Manifest struct {
 	Version int             `json:"version"`
 	ID      string          `json:"id"` // of the cluster.Backup
@@ -60,7 +60,7 @@ type Backup struct {
 	Manifest   Manifest   `json:"manifest"`
 }
 
-// Maintain works on a repository itself, in the order of its fields. With none of them set, it only
+// Maintain performs repository maintenance, in the order of its fields. If none is set, it only
 // opens the repository.
 type Maintain struct {
 	Repository Repository `json:"repository"`
@@ -70,17 +70,17 @@ type Maintain struct {
 	Forget []string `json:"forget,omitempty"`
 	// Prune removes parts without a manifest, and frees unused space. No backup may be running.
 	Prune bool `json:"prune,omitempty"`
-	// VerifyPercent checks the repository's structure, and reads this share of its data.
+	// VerifyPercent checks the repository's structure, and reads this percentage of its data.
 	VerifyPercent int `json:"verify_percent,omitempty"`
 	// Expect names restic snapshots. The result lists those that the repository lacks.
 	Expect []string `json:"expect,omitempty"`
-	// List returns the newest manifest of each backup. One that is damaged or cannot be parsed has
-	// only ID and Snapshot, and so have those of the backups in Known, which are not read.
+	// List returns the newest manifest of each backup. Only ID and Snapshot are set for damaged or
+	// unparsable manifests, and for those in Known, which are not read.
 	List  bool     `json:"list,omitempty"`
 	Known []string `json:"known,omitempty"`
 }
 
-// Probe fails with cluster.ErrNotFound unless a file exists. It shows that a node has a mount.
+// Probe fails with cluster.ErrNotFound unless a file exists. It tests that a node has a mount.
 type Probe struct {
 	Path string `json:"path"`
 }

@@ -2,8 +2,8 @@ package task
 
 import "github.com/ciaocloud/ciao/cluster"
 
-// Resize gives an instance another size, unless the result has a Refusal. After an error the
-// outcome is unknown. If the node does not have that generation yet, it is cluster.ErrNotFound.
+// Resize resizes an instance, unless the result has a Refusal. After an error the outcome is
+// unknown. It fails with cluster.ErrNotFound if the node does not have that generation yet.
 type Resize struct {
 	Instance   string       `json:"instance"`
 	Generation uint64       `json:"generation"`

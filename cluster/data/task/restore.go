@@ -15,7 +15,7 @@ type Restore struct {
 	Repository *Repository           `json:"repository,omitempty"` // of a backup
 	Instance   string                `json:"instance,omitempty"`
 	Parts      []cluster.Part        `json:"parts"` // as in cluster.Restore
-	// deletions that are not erased to make room for it
+	// deletions that must not be evicted to make room for the restore
 	Spare []string `json:"spare,omitempty"`
 }
 
@@ -25,7 +25,7 @@ type SetAside struct {
 	Restore   string            `json:"restore"`
 	Deletions map[string]string `json:"deletions,omitempty"` // their ids, by volume
 	Keep      time.Duration     `json:"keep"`
-	// The task refuses, and changes nothing, while the node has one of these.
+	// The task is refused, and changes nothing, while the node has any of these instances.
 	Instances []string `json:"instances,omitempty"`
 }
 
@@ -36,7 +36,7 @@ type Collect struct {
 	Staged    []string `json:"staged,omitempty"`    // volumes and instances that are no longer backed up
 }
 
-// Stock lists, by id, what tasks have left on a node.
+// Stock lists, by id, the data that tasks have left on a node.
 type Stock struct {
 	Snapshots []string `json:"snapshots,omitempty"`
 	Restores  []string `json:"restores,omitempty"`  // with staged parts

@@ -1,6 +1,6 @@
-// Package task describes the long tasks on tenants' data that a controller asks of a node, and
-// carries them over a stream. A task is a call: it ends when its caller leaves, and leaves either
-// its whole result or nothing. Every task can be repeated. Start reading at [Request].
+// Package task defines the long-running data tasks that a controller runs on a node, and their wire
+// protocol. A task is a remote call: it is cancelled when its caller disconnects, and is atomic and
+// idempotent. Start reading at [Request].
 package task
 
 import (
@@ -12,8 +12,8 @@ import (
 
 // Request is one task. Exactly one pointer is set. It may hold secrets, so never log it.
 type Request struct {
-	// A node runs one task with a Key at a time, so a repetition waits until its cancelled
-	// predecessor has cleaned up.
+	// A node runs one task per Key at a time, so a retry waits until its cancelled predecessor has
+	// cleaned up.
 	Key    string `json:"key"`
 	Tenant string `json:"tenant,omitempty"`
 
@@ -50,9 +50,9 @@ func (r Request) Repository() *Repository {
 	return nil
 }
 
-// Result is what a task has done.
+// Result is the outcome of a task.
 type Result struct {
-	Running cluster.Resources `json:"running,omitzero"`  // Resize: what this generation runs with
+	Running cluster.Resources `json:"running,omitzero"`  // Resize: the size that this generation runs with
 	Refusal string            `json:"refusal,omitempty"` // Resize: why the instance keeps its size; SetAside: why not yet
 
 	Parts    []cluster.Part `json:"parts,omitempty"`
@@ -62,7 +62,7 @@ type Result struct {
 
 	Stock Stock `json:"stock,omitzero"` // Collect
 
-	Kept []string `json:"kept,omitempty"` // SetAside: the volumes whose copies the trash has
+	Kept []string `json:"kept,omitempty"` // SetAside: the volumes whose copies are in the trash
 
 	Manifest string `json:"manifest,omitempty"` // Backup: see cluster.Backup
 	Stored   int64  `json:"stored,omitempty"`
@@ -73,13 +73,13 @@ type Result struct {
 	Missing     []string   `json:"missing,omitempty"`     // Maintain with Expect
 }
 
-// Report takes a task's progress. It never blocks, and may be called from any goroutine.
+// Report receives a task's progress. It never blocks, and may be called from any goroutine.
 type Report func(cluster.CopyProgress)
 
 // Func runs a task on this node.
 type Func func(ctx context.Context, request Request, report Report) (Result, error)
 
-// Runner runs a task on a node, given by its id, and returns when it has ended. If the node cannot
-// be reached, leaves or falls silent, the error is [Interrupted], and the task may have succeeded.
+// Runner runs a task on the node with the given id, and waits for it. If the node is unreachable,
+// disconnects or stops responding, the error is [Interrupted], and the task may have succeeded.
 // Other errors are the task's own, with their class and cause.
 type Runner func(ctx context.Context, node string, request Request, report Report) (Result, error)

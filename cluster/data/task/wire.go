@@ -15,8 +15,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
-// A stream's input is the request, and its output a sequence of messages, all in JSON. The node
-// repeats its progress regularly, so that the caller notices a node that has frozen.
+// A stream's input is the request, and its output is a sequence of messages, all in JSON. The node
+// resends its progress as a heartbeat, so that the caller detects a hung node.
 const (
 	reportEvery = time.Second
 	silence     = 2 * time.Minute
@@ -24,11 +24,11 @@ const (
 	maxMessage  = 64 << 20
 )
 
-// Lease is how long a task outlives a caller that has frozen or is cut off. The caller renews it
-// with empty lines after the request.
+// Lease is how long a task continues after its caller hangs or is cut off. The caller renews it by
+// sending empty lines after the request.
 const Lease = 30 * time.Second
 
-// renewals is the endless rest of a stream's input.
+// renewals is the endless sequence of lease renewals that follows the request.
 type renewals struct{ ended <-chan struct{} }
 
 func (r renewals) Read(p []byte) (int, error) {
@@ -63,8 +63,8 @@ type message struct {
 	Cause    cluster.Cause        `json:"cause,omitempty"`  // of that error
 }
 
-// Interrupted marks the error of a task whose outcome is open, so that its caller must repeat it.
-// The class of the result is ErrUnavailable.
+// Interrupted marks the error of a task whose outcome is unknown, so its caller must retry it. The
+// result has the class ErrUnavailable.
 func Interrupted(err error) error { return interrupted{err} }
 
 // IsInterrupted reports whether [Interrupted] has marked an error.
@@ -157,7 +157,7 @@ func Serve(ctx context.Context, ends stream.Ends, run Func) error {
 				return
 			case <-tick:
 				if output.Encode(message{Progress: *latest.Load()}) != nil {
-					return // the caller has left, which ends ctx
+					return // the caller has disconnected, which cancels ctx
 				}
 			}
 		}
@@ -169,7 +169,7 @@ func Serve(ctx context.Context, ends stream.Ends, run Func) error {
 	case err != nil && (ctx.Err() != nil || IsInterrupted(err)):
 		return Interrupted(err)
 	case err != nil:
-		_ = output.Encode(message{Failed: true, Cause: cluster.CauseOf(err)}) // without it, the task is repeated
+		_ = output.Encode(message{Failed: true, Cause: cluster.CauseOf(err)}) // if this fails, the caller repeats the task
 		return err
 	}
 	return output.Encode(message{Result: &result})

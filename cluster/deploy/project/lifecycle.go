@@ -87,7 +87,8 @@ func (p *Project) stop(ctx context.Context, selected []api.Service, o stopOption
 	return err
 }
 
-// missingWarner returns a function that says, once for each node, that an instance waits for it.
+// missingWarner returns a function that warns, once per node, that an instance waits for a missing
+// node.
 func (p *Project) missingWarner() func(api.Instance) {
 	warned := map[string]bool{}
 	return func(i api.Instance) {

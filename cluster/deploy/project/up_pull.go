@@ -31,8 +31,8 @@ func (u *upRun) applyPullPolicy(supplies *supply.Supply) {
 	}
 }
 
-// pullRenewed proves that the new images of the services that Renew deletes can be pulled. An
-// update needs no such proof, because its nodes pull before they stop an instance.
+// pullRenewed checks that the new images can be pulled before Renew deletes their services. An
+// update needs no such check, because nodes pull before they stop an instance.
 func (u *upRun) pullRenewed(ctx context.Context, supplies *supply.Supply) error {
 	for _, s := range u.recreated {
 		n := u.entryOf(s.Name)

@@ -30,7 +30,7 @@ func Kill(ctx context.Context, root, name string) error {
 		for pid := range left {
 			syscall.Kill(pid, syscall.SIGKILL) // the process may have ended in between
 		}
-		_ = Thaw(root, name) // in version 1 a frozen process does not die
+		_ = Thaw(root, name) // in cgroup v1, a frozen process cannot be killed
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -17,18 +17,18 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Freezer freezes groups. Each has a watchdog process that thaws it if this process dies or hangs.
-// The zero value is ready.
+// Freezer freezes cgroups. Each frozen group has a watchdog process that thaws it if this process
+// dies or hangs. The zero value is ready to use.
 type Freezer struct {
 	frozen sync.Map // by key: a func() error that thaws the group
 }
 
-// watchdog waits for the end of its input or of a time, and then writes to a file.
+// watchdog waits for EOF on its input or for a timeout, and then writes to a file.
 const watchdog = `trap '' HUP INT TERM; timeout -s KILL "$1" cat; echo "$2" >"$3"`
 
-// Freeze freezes the first of the named groups that exists, until Thaw is called with the same key,
-// this process ends, or a second has passed since the deadline of ctx. After an error the group is
-// not frozen. Without a group the error is fs.ErrNotExist.
+// Freeze freezes the first of the named groups that exists. The group thaws when Thaw is called
+// with the same key, when this process exits, or one second after the deadline of ctx. After an
+// error the group is not frozen. If no group exists, the error is fs.ErrNotExist.
 func (f *Freezer) Freeze(ctx context.Context, key, root string, names ...string) error {
 	if _, already := f.frozen.Load(key); already {
 		return nil
@@ -68,8 +68,8 @@ func (f *Freezer) Freeze(ctx context.Context, key, root string, names ...string)
 	return nil
 }
 
-// Thaw ends a Freeze of this process, and reports whether there was one. If the group has not
-// stayed frozen, the error is cluster.ErrConflict.
+// Thaw undoes this process's Freeze for a key, and reports whether there was one. It returns
+// cluster.ErrConflict if the group was thawed early.
 func (f *Freezer) Thaw(key string) (found bool, err error) {
 	thaw, found := f.frozen.LoadAndDelete(key)
 	if !found {
@@ -107,7 +107,7 @@ func freezerOf(root string, names []string) (freezer, bool) {
 // freeze returns when all processes have stopped.
 func (f freezer) freeze(ctx context.Context) error {
 	for try := 1; ; try++ {
-		if try%100 == 0 && f.frozen == "FROZEN" { // version 1 can get stuck while processes fork
+		if try%100 == 0 && f.frozen == "FROZEN" { // cgroup v1 can get stuck while processes fork
 			_ = f.thaw()
 			_ = wait.Sleep(ctx, 10*time.Millisecond)
 		}

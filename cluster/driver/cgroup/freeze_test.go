@@ -18,7 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// echoing starts cat in a new group. echo returns when that has answered.
+// echoing starts cat in a new group. echo returns when cat has answered.
 func echoing(t *testing.T) (group string, echo func()) {
 	require.Root(t)
 	group = "ciao-test-" + rand.Text()

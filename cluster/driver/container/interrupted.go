@@ -95,7 +95,7 @@ type observed struct {
 	// the end for which the kernel's log was read, and what that said
 	judged      time.Time
 	outOfMemory bool
-	// the container whose reservation is known, and that reservation; see reservationOf
+	// a cached memory reservation, and its container; see reservationOf
 	inspected string
 	reserved  int64
 }

@@ -48,7 +48,7 @@ func (d *Driver) OwnData(ctx context.Context, id string) (all []driver.OwnData, 
 	return all, nil
 }
 
-// localDirectory is directoryOf, for a caller that must reach the files.
+// localDirectory is like directoryOf, but requires the files to be on this machine.
 func (c *connection) localDirectory(ctx context.Context, v ownVolume, found container.InspectResponse) (string, error) {
 	directory, err := c.directoryOf(ctx, v.Name, found.Mounts)
 	if err == nil && !exists(filepath.Dir(directory)) {
@@ -87,11 +87,11 @@ func (d *Driver) Adopt(ctx context.Context, id string, data driver.OwnData) erro
 	return fmt.Errorf("%w: its image has no VOLUME %.100q any more; go back to the earlier image", cluster.ErrConflict, data.Target)
 }
 
-// replaceFiles gives a directory the content of another. After a crash, the source is whole or
-// has been moved.
+// replaceFiles replaces a directory's content with that of another. After a crash, the source is
+// either intact or has been moved.
 func replaceFiles(ctx context.Context, from, to string) error {
 	for {
-		// os.Rename replaces no directory; the kernel replaces an empty one.
+		// os.Rename refuses to replace a directory, but rename(2) replaces an empty one.
 		switch err := unix.Rename(from, to); {
 		case err == nil:
 			return errors.Join(statefile.SyncDirectory(filepath.Dir(to)), statefile.SyncDirectory(filepath.Dir(from)))

@@ -18,9 +18,8 @@ import (
 
 var _ driver.Relinquisher = (*Driver)(nil)
 
-// Relinquish implements driver.Relinquisher, for VOLUME directories, mounted or covered. The engine
-// removes a volume whose directory is missing. Those of an engine on another machine are not
-// listed.
+// Relinquish implements driver.Relinquisher, for mounted and covered VOLUME directories. The engine
+// can still remove a volume whose directory is gone. Nothing is listed for a remote engine.
 func (d *Driver) Relinquish(ctx context.Context, id, _ string) (all []storage.Remains, err error) {
 	doing := "look up the VOLUME directories of instance " + id
 	if err := d.awaitPending(ctx, id); err != nil {
@@ -51,7 +50,7 @@ func (d *Driver) Relinquish(ctx context.Context, id, _ string) (all []storage.Re
 	return all, nil
 }
 
-// directoryOf returns where the engine has a volume's files.
+// directoryOf returns the directory of an engine volume's files.
 func (c *connection) directoryOf(ctx context.Context, name string, mounts []container.MountPoint) (string, error) {
 	if at := slices.IndexFunc(mounts, func(m container.MountPoint) bool { return m.Name == name }); at >= 0 && mounts[at].Source != "" {
 		return mounts[at].Source, nil
@@ -62,8 +61,8 @@ func (c *connection) directoryOf(ctx context.Context, name string, mounts []cont
 	return found.Mountpoint, err
 }
 
-// annexName names a volume of the engine that holds deleted VOLUME directories, if the engine is on
-// another file system than the node's volumes.
+// annexName names the engine volume that holds deleted VOLUME directories when the engine and the
+// node's volumes are on different file systems.
 func (c *connection) annexName() string { return c.name("trash-" + c.config.Cluster) }
 
 // Annex implements driver.Relinquisher.

@@ -58,7 +58,7 @@ func (d *Driver) reservationOf(ctx context.Context, id, containerID string) int6
 			return 0
 		}
 		d.seen.change(id, func(o *observed) {
-			if o.inspected != found.ID { // otherwise a resize has been faster
+			if o.inspected != found.ID { // otherwise a concurrent resize has stored a newer value
 				o.inspected, o.reserved = found.ID, rankedBy(found.HostConfig.Resources)
 			}
 		})

@@ -8,7 +8,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
-// pause: no process of a paused instance writes, and the next launcher can resume it.
+// pause checks that no process of a paused instance writes, and that the next launcher can resume
+// it.
 func pause(s *suite) {
 	pauser, able := s.Driver.(driver.Pauser)
 	if !able {

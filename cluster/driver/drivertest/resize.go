@@ -21,7 +21,8 @@ func (s *suite) inside(instance driver.Instance, script string) string {
 	return strings.Join(strings.Fields(out.String()), " ")
 }
 
-// resized: new limits apply at once, and to later runs. A limit below the use changes nothing.
+// resized checks that new limits apply at once and to later runs, and that a limit below the
+// current usage changes nothing.
 func resized(s *suite) {
 	instance := s.instance()
 	needs := &instance.Spec.Requirements

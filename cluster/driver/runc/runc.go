@@ -1,4 +1,4 @@
-// Package runc holds what the process driver and the sandbox share about the OCI runtime.
+// Package runc has the OCI runtime helpers that the process driver and the sandbox share.
 package runc
 
 import (
@@ -20,8 +20,8 @@ func SystemPaths() []string {
 	return []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"}
 }
 
-// Programs finds the programs that a machine needs for processes and sandboxes: an OCI runtime, and
-// an init without libraries. The error is of class cluster.ErrNotFound and says what to install.
+// Programs finds the programs that processes and sandboxes need: an OCI runtime, and a statically
+// linked init. The error is of class cluster.ErrNotFound and says what to install.
 func Programs() (runtime, init string, err error) {
 	if runtime = find("runc"); runtime == "" {
 		return "", "", fmt.Errorf("%w: processes need the program runc: run `singlevm install`, or install the package runc", cluster.ErrNotFound)
@@ -44,7 +44,7 @@ func find(names ...string) string {
 	return ""
 }
 
-// Complaint is the last error in the runtime's log.
+// Complaint returns the last error in the runtime's log.
 func Complaint(log string) (words string) {
 	data, err := os.ReadFile(log)
 	if err != nil {
@@ -76,7 +76,7 @@ func WithoutKeyrings() *specs.LinuxSeccomp {
 	}
 }
 
-// Readable mounts a file or directory of the node for reading, without anything mounted below it.
+// Readable returns a read-only, non-recursive bind mount of a file or directory on the node.
 func Readable(source, destination string) specs.Mount {
 	return specs.Mount{Destination: destination, Type: "bind", Source: source, Options: []string{"bind", "ro", "nosuid", "nodev"}}
 }

@@ -17,19 +17,20 @@ import (
 const (
 	agentPort = "org.qemu.guest_agent.0"
 	agentWait = 10 * time.Second // for its first answer
-	// all that is read on one connection, because the guest decides what it sends
+	// limit on the bytes read per connection, because the guest is untrusted
 	maxAgentBytes = 64 << 10
 	// is invalid in JSON, so it resets the agent's parser, and marks the start of its answer
 	agentDelimiter = 0xff
 )
 
-// agent is a connection to the QEMU guest agent. The port may hold data of earlier connections.
+// agent is a connection to the QEMU guest agent. The port may hold stale data from earlier
+// connections.
 type agent struct {
 	net.Conn
 	reader *bufio.Reader
 }
 
-// dialAgent returns when the agent has answered, and all that is older has been skipped.
+// dialAgent connects to the agent, and discards stale data until the agent answers.
 func (d *Driver) dialAgent(ctx context.Context, c carrier) (*agent, error) {
 	limited, cancel := context.WithTimeout(ctx, d.Scaled(agentWait))
 	defer cancel()

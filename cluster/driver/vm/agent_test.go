@@ -23,7 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// fakeAgent takes the place of the guest's end of the agent's port.
+// fakeAgent simulates the guest agent.
 type fakeAgent struct {
 	frozen atomic.Bool
 	answer atomic.Pointer[string] // to a freeze, which happens anyway
@@ -105,7 +105,7 @@ func TestGuestAgent(t *testing.T) {
 	}
 }
 
-// copyOrder is a copy by a launcher that may kill itself.
+// copyOrder describes a copy by a launcher that may kill itself.
 type copyOrder struct {
 	Disks []driver.DiskCopy
 	Dies  string // in the "mirror" or the "pause"
@@ -128,8 +128,8 @@ func (o copyOrder) run(ctx context.Context, d *Driver, id string) error {
 	return err
 }
 
-// The launcher is killed in each phase and at many moments. Its successor's monitor, or the next
-// copy, undoes all.
+// The launcher is killed in each phase, at many points in time. The next launcher's monitor, or the
+// next copy, must clean up completely.
 func TestKilledWhileCopying(t *testing.T) {
 	directory, _ := require.Disk(t, 300<<20)
 	c := newCounter(t, directory, withAgent)
@@ -142,7 +142,7 @@ func TestKilledWhileCopying(t *testing.T) {
 			Mark: c.mark, Instances: directory, Steps: []string{"copy"}, Instance: c.instance, Copy: copyOrder{c.copies.Disks, dies},
 		})
 		require.NoError(t, err)
-		ctx, cancel := context.WithTimeout(t.Context(), moment) // the moment is the point
+		ctx, cancel := context.WithTimeout(t.Context(), moment) // varying this timing is the purpose of the test
 		defer cancel()
 		launcher := exec.CommandContext(ctx, self)
 		launcher.Env, launcher.Stderr = append(os.Environ(), launcherEnvironment+"="+string(description)), os.Stderr

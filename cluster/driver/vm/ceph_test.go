@@ -144,7 +144,7 @@ func testAttachOfCeph(t *testing.T, c cephtest.Cluster, disks *ceph.Driver) {
 	b.wantKeys(t, instance.ID)
 }
 
-// testCopyWithCeph: a root disk on the node and a volume in Ceph are copied at one instant.
+// testCopyWithCeph checks that a local root disk and a volume in Ceph are copied at one instant.
 func testCopyWithCeph(t *testing.T, _ cephtest.Cluster, disks *ceph.Driver) {
 	v := driver.Volume{ID: uuid.NewString()}
 	require.NoError(t, disks.Create(t.Context(), storage.Volume{ID: v.ID, Content: cluster.ContentDisk, SizeMiB: countedBytes >> 20}, storage.Origin{}))

@@ -21,15 +21,16 @@ var _ driver.DiskCopier = (*Driver)(nil)
 // rootNode is QEMU's name of the root disk.
 const rootNode = "disk0"
 
-// CopyDisks implements driver.DiskCopier. The disks of a running guest are mirrored until a pause,
-// or cloned in it if the file system has reflinks.
+// CopyDisks implements driver.DiskCopier. A running guest's disks are mirrored, and the mirrors
+// finish in a pause. If the file system supports reflinks, they are cloned during the pause
+// instead.
 func (d *Driver) CopyDisks(ctx context.Context, id string, copies driver.DiskCopies) (time.Duration, error) {
 	c := copier{driver: d, carrier: d.carrier(id), DiskCopies: copies}
 	err := c.run(ctx)
 	return c.pause, driver.Classify(cluster.Wrap(err, "copy the disks"))
 }
 
-// copier is a call of CopyDisks.
+// copier is the state of one CopyDisks call.
 type copier struct {
 	driver.DiskCopies
 	driver    *Driver
@@ -43,7 +44,7 @@ type copier struct {
 
 	record   copyRecord
 	blocking bool          // the guest's writes wait for the mirrors
-	pause    time.Duration // the longest
+	pause    time.Duration // the longest pause so far
 }
 
 func (c *copier) run(ctx context.Context) (err error) {
@@ -88,7 +89,7 @@ func (c *copier) copyIdle(ctx context.Context, one driver.DiskCopy) error {
 	return disk.Copy(ctx, one.From, one.To)
 }
 
-// live does all that involves the running QEMU.
+// live performs the steps that involve the running QEMU.
 func (c *copier) live(ctx context.Context) (err error) {
 	if c.GuestAgent && !c.described.GuestAgent {
 		return fmt.Errorf("%w: the instance was started without a port for the guest agent; restart it", cluster.ErrConflict)
@@ -97,7 +98,7 @@ func (c *copier) live(ctx context.Context) (err error) {
 		return err
 	}
 	defer c.record.Close()
-	err = c.driver.undoCopy(ctx, c.carrier, c.record) // of a launcher that was killed
+	err = c.driver.undoCopy(ctx, c.carrier, c.record) // clean up after a killed launcher
 	if err == nil {
 		err = c.record.set(copying)
 	}
@@ -130,7 +131,7 @@ func (c *copier) choose(ctx context.Context, monitor *qemu.Monitor) error {
 			c.inPause = append(c.inPause, one)
 		case slices.Contains(nodes, nodeOf(one)):
 			c.mirrored = append(c.mirrored, one)
-		default: // if QEMU has it after all, its lock keeps qemu-img out
+		default: // if QEMU does have it open, QEMU's lock keeps qemu-img out
 			c.idle = append(c.idle, one)
 		}
 	}
@@ -144,8 +145,8 @@ func nodeOf(one driver.DiskCopy) string {
 	return diskID(one.Volume)
 }
 
-// whilePaused calls do while the guest is paused and its writes are flushed. The guest continues at
-// MaxPause at the latest.
+// whilePaused calls do while the guest is paused and its writes are flushed. The guest resumes
+// after MaxPause at the latest.
 func (c *copier) whilePaused(ctx context.Context, freeze bool, do func(context.Context, *qemu.Monitor) error) (err error) {
 	for _, one := range c.Disks {
 		syncFile(one.From.Path) // only so that QEMU has little to flush in the pause
@@ -180,8 +181,8 @@ func (c *copier) whilePaused(ctx context.Context, freeze bool, do func(context.C
 	return err
 }
 
-// stopFor pauses the guest and calls do. The driver's monitor continues only a guest in the state
-// io-error, which QEMU does not turn into paused.
+// stopFor pauses the guest and calls do. The driver's monitor does not interfere: it resumes only
+// guests in the state io-error, which QEMU never changes to paused.
 func stopFor(ctx context.Context, monitor *qemu.Monitor, do func(context.Context, *qemu.Monitor) error) error {
 	if err := monitor.Pause(ctx); err != nil {
 		return err
@@ -209,7 +210,7 @@ func expect(ctx context.Context, monitor *qemu.Monitor, want qemu.Status) error 
 // overlaySuffix marks the clone of a root disk that is not yet merged with its image.
 const overlaySuffix = ".overlay"
 
-// finish is the work in the pause.
+// finish completes the copies while the guest is paused.
 func (c *copier) finish(ctx context.Context, monitor *qemu.Monitor) error {
 	if err := c.finishMirrors(ctx, monitor); err != nil {
 		return err

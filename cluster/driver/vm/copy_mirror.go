@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// what QEMU needs for each mirror: buffers, the target's cache, a bitmap, and threads
+	// QEMU's memory for each mirror: buffers, the target's cache, a bitmap, and threads
 	mirrorMemoryMiB = 32
 	mirrorPids      = 16
 
-	turnLength = 200 * time.Millisecond // of one connection to QEMU, so that Stop gets its turn
+	turnLength = 200 * time.Millisecond // limits each QMP connection, so that Stop can get one
 	stallLimit = 5 * time.Minute        // without any progress
 
 	writeBehindEvery = 10 * time.Millisecond
@@ -88,8 +88,8 @@ func (c *copier) startMirrors(ctx context.Context) error {
 	})
 }
 
-// writeBehind starts the writeback of a mirror's target early, until ctx ends. Dirty pages count
-// against QEMU's memory limit, where they would stall it, and the caller's sync has less to do.
+// writeBehind keeps starting writeback of a mirror's target until ctx ends. Dirty pages count
+// against QEMU's memory limit and would stall it. Early writeback also shortens the caller's sync.
 func writeBehind(ctx context.Context, path string) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -150,7 +150,8 @@ func (c *copier) finishMirrors(ctx context.Context, monitor *qemu.Monitor) error
 	return refused
 }
 
-// await waits for a state of the mirrors. It fails if one fails, is missing, or ends unasked.
+// await waits for the mirrors to reach a state. It fails if one fails, is missing, or ends
+// unexpectedly.
 func (c *copier) await(ctx context.Context, monitor *qemu.Monitor, ending bool, done func([]qemu.Mirror) bool) error {
 	return monitor.AwaitMirrors(ctx, func(mirrors []qemu.Mirror) (bool, error) {
 		if i := slices.IndexFunc(mirrors, func(mirror qemu.Mirror) bool { return mirror.Err != nil }); i >= 0 {
@@ -187,10 +188,11 @@ const (
 
 const (
 	littleLeft = 8 << 20 // bytes that any pause may have to copy
-	vainPasses = 3       // that leave over three quarters of the least rest so far
+	vainPasses = 3       // passes that leave over three quarters of the smallest backlog so far
 )
 
-// convergence follows mirrors in passes. A pass copies as much as was left at its start.
+// convergence tracks the mirrors' progress in passes. A pass ends when it has copied as many bytes
+// as were left at its start.
 type convergence struct {
 	shortPause, stallLimit time.Duration
 
@@ -199,7 +201,7 @@ type convergence struct {
 
 	begun       time.Time // of the pass
 	from, until int64
-	least       int64 // left at the start of a pass
+	least       int64 // the smallest backlog at the start of a pass
 	vain        int
 }
 

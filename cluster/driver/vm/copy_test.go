@@ -59,7 +59,7 @@ func newCounter(t *testing.T, directory string, change func(*driver.Instance)) c
 	return c
 }
 
-// own asks for copies of all of a machine's own data.
+// own requests copies of all of a machine's own data.
 func (b bench) own(t *testing.T, id, directory string) (copies []driver.DiskCopy) {
 	t.Helper()
 	own, err := b.OwnData(t.Context(), id)
@@ -128,7 +128,7 @@ func (c counter) advances(t *testing.T, since int) int {
 	return 0
 }
 
-// untouched checks that the guest runs, and that QEMU has nothing of a copy.
+// untouched checks that the guest runs, and that no copy has left anything in QEMU.
 func (c counter) untouched(t *testing.T) {
 	t.Helper()
 	require.NoError(t, c.carrier(c.instance.ID).talk(t.Context(), func(monitor *qemu.Monitor) error {

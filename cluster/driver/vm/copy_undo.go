@@ -12,9 +12,9 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// copyRecord is the locked file that says what a copy may have done to a running machine. A copy
-// holds the lock throughout, so whoever gets it and finds a stage undoes that. The stage is the
-// file's size, which can be set on a full disk.
+// copyRecord is a lock file that records how far a copy of a running machine got. A copy holds the
+// lock throughout, so whoever acquires it and finds a stage must undo that stage. The stage is
+// stored as the file's size, which can be set on a full disk.
 type copyRecord struct{ *os.File }
 
 type copyStage int64
@@ -40,7 +40,7 @@ func (c carrier) copyStage() copyStage {
 	return copyStage(info.Size())
 }
 
-// lockRecord fails with syscall.EWOULDBLOCK if somebody else has the record.
+// lockRecord fails with syscall.EWOULDBLOCK if the record is already locked.
 func (c carrier) lockRecord() (copyRecord, error) {
 	file, err := os.OpenFile(c.File(copyFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -66,7 +66,7 @@ func (c carrier) awaitRecord(ctx context.Context) (copyRecord, error) {
 	}
 }
 
-// recoverCopy undoes a copy whose launcher was killed, or that could not undo itself.
+// recoverCopy cleans up after a copy whose launcher was killed, or whose own cleanup failed.
 func (d *Driver) recoverCopy(ctx context.Context, c carrier) {
 	if c.copyStage() == untouched {
 		return
@@ -122,7 +122,7 @@ func (d *Driver) dropMirrors(ctx context.Context, c carrier) error {
 	})
 }
 
-// undo runs a step that is needless once the machine has ended.
+// undo runs a cleanup step that is unnecessary once QEMU has exited.
 func (d *Driver) undo(ctx context.Context, c carrier, step func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.Scaled(undoWait))
 	defer cancel()
@@ -132,7 +132,7 @@ func (d *Driver) undo(ctx context.Context, c carrier, step func(context.Context)
 	return nil
 }
 
-// hasEnded reports whether the machine has ended. It waits for a QEMU that no longer answers.
+// hasEnded reports whether QEMU has exited. If QEMU no longer answers, it waits for the exit.
 func (d *Driver) hasEnded(c carrier) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), d.Scaled(quitWait))
 	defer cancel()

@@ -89,7 +89,8 @@ func (c carrier) adoptDisk(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	// An older release must fail to start, and not show the image through the disk's holes.
+	// An older release must fail to start the VM, rather than expose the image through the disk's
+	// holes.
 	return os.RemoveAll(c.File(baseFile))
 }
 
@@ -111,8 +112,8 @@ func syncFile(path string) error {
 	return errors.Join(file.Sync(), file.Close())
 }
 
-// adoptVariables skips the variables of another build of the firmware, which could not boot with
-// them.
+// adoptVariables skips UEFI variables from a different firmware build, because the VM could not
+// boot with them.
 func (d *Driver) adoptVariables(ctx context.Context, c carrier, from storage.File) error {
 	size, err := disk.Size(from)
 	if err != nil {

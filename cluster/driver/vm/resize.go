@@ -41,7 +41,7 @@ func (d *Driver) GrowVolume(ctx context.Context, id, volume string, mib int64) (
 	return grown, driver.Classify(err)
 }
 
-// growOpen grows a disk through QEMU. It returns false if no QEMU has the disk.
+// growOpen grows a disk through QEMU. It returns false if no QEMU has the disk open.
 func (c carrier) growOpen(ctx context.Context, node string, mib int64) (bool, error) {
 	if running, err := c.Running(); err != nil || !running {
 		return false, err
@@ -58,7 +58,7 @@ func (c carrier) growOpen(ctx context.Context, node string, mib int64) (bool, er
 	return has, err
 }
 
-// growRoot gives the root disk of a machine that does not run at least its described size.
+// growRoot grows a stopped machine's root disk to at least the size in its description.
 func (c carrier) growRoot(ctx context.Context, described description) error {
 	if described.Base == "" || described.DiskMiB == 0 {
 		return nil

@@ -41,7 +41,7 @@ func TestDisksGrow(t *testing.T) {
 	b.attached(t, instance.ID, hot)
 	for _, v := range []driver.Volume{cold, hot} {
 		b.grown(t, instance.ID, v, 8, true)
-		b.grown(t, instance.ID, v, 4, true) // a late request cuts nothing off
+		b.grown(t, instance.ID, v, 4, true) // a stale request does not shrink the disk
 		has(v.Place.File.Path, 8)
 	}
 	resize(200, 200)

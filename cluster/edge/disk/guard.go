@@ -131,7 +131,7 @@ func (g *Guard) refusal(id string) error {
 	return nil
 }
 
-// Relinquish keeps nothing of a guest, because deleted data would not count against the offer.
+// Relinquish keeps none of a guest's data, because deleted data would not count against the offer.
 func (g *Guard) Relinquish(ctx context.Context, id, tenant string) ([]storage.Remains, error) {
 	if tenant == g.config.Tenant() {
 		return nil, nil

@@ -163,7 +163,7 @@ func (d *Driver) make(ctx context.Context, volume storage.Volume, origin storage
 	return d.fill(ctx, volume.ID, volume.SizeMiB, source)
 }
 
-// fill creates an image with the content of source, and marks it as whole.
+// fill creates an image with the content of source, and marks it as complete.
 func (d *Driver) fill(ctx context.Context, name string, mib int64, source options) error {
 	return d.whileRoom(ctx, func(ctx context.Context) error {
 		if _, err := d.rbd(ctx, "create", "--size", fmt.Sprintf("%dM", mib), "--image-feature", "layering", d.spec(name)); err != nil {

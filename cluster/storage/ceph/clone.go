@@ -50,14 +50,14 @@ func checkClone(name string) error {
 	return nil
 }
 
-// Clone is a copy of a volume that shares its blocks. It outlives the volume.
+// Clone is a copy-on-write copy of a volume. It outlives the volume.
 type Clone struct {
 	Place storage.Place
 	Bytes int64
 }
 
-// Clone clones volumes for an owner, in place of its earlier clones. The clones have the content at
-// the moment when during calls instant, which is quick. After an error there are none.
+// Clone clones volumes for an owner, replacing the owner's earlier clones. The clones capture the
+// moment at which during calls instant, which returns quickly. After an error no clones remain.
 func (d *Driver) Clone(ctx context.Context, owner string, volumes []string, during func(instant func(context.Context) error) error) ([]Clone, error) {
 	if err := errors.Join(checkIDs(owner), checkIDs(volumes...)); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (d *Driver) Clone(ctx context.Context, owner string, volumes []string, duri
 	clones, err := d.clone(ctx, owner, volumes, during)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanLimit)
 	defer cancel()
-	// An RBD snapshot that stays is removed with the volume, or before its next clone.
+	// A leftover RBD snapshot is removed with the volume, or before its next clone.
 	each(volumes, func(volume string) error {
 		_, err := d.rbd(ctx, "snap", "rm", "--no-progress", d.instant(owner, volume))
 		return err
@@ -98,7 +98,8 @@ func (d *Driver) clone(ctx context.Context, owner string, volumes []string, duri
 	}
 	err = during(func(ctx context.Context) error {
 		return each(volumes, func(volume string) error {
-			// A dead client would fail the request to quiesce, and a live one is paused.
+			// Do not ask clients to quiesce: a dead one would fail the request, and a live one is
+			// already paused.
 			_, err := d.rbd(ctx, "snap", "create", "--no-progress", "--skip-quiesce", d.instant(owner, volume))
 			return cluster.Wrap(err, "snapshot of volume %s", volume)
 		})
@@ -150,8 +151,9 @@ func (d *Driver) dropInstants(ctx context.Context, name string) error {
 	return nil
 }
 
-// flattenClones makes the clones of a volume independent, so that its deletion erases all that was
-// written after them. A full Ceph cannot do that, and keeps the volume in its trash instead.
+// flattenClones makes a volume's clones independent, so that deleting the volume erases everything
+// written after them. A full Ceph cluster cannot flatten, and keeps the volume in the RBD trash
+// instead.
 func (d *Driver) flattenClones(ctx context.Context, volume string) error {
 	var children []struct{ Image string }
 	if err := errors.Join(d.dropInstants(ctx, volume), d.query(ctx, &children, "children", d.spec(volume))); err != nil {
@@ -172,7 +174,7 @@ func (d *Driver) flattenClones(ctx context.Context, volume string) error {
 	return err
 }
 
-// Export writes the whole size of a clone in raw format.
+// Export writes a clone's full virtual size in raw format.
 func (d *Driver) Export(ctx context.Context, clone string, w io.Writer) error {
 	if err := checkClone(clone); err != nil {
 		return err
@@ -181,8 +183,8 @@ func (d *Driver) Export(ctx context.Context, clone string, w io.Writer) error {
 	return d.stream(ctx, "rbd", slices.Concat(d.login(), limits, []string{"export", "--no-progress", d.spec(clone), "-"}), nil, w)
 }
 
-// Drop removes an owner's clones, and what Stage and Commit have left for it. It finishes a Commit
-// that was interrupted while the volume had no image.
+// Drop removes an owner's clones, and the leftovers of its Stage and Commit. It first finishes a
+// Commit that was interrupted while the volume had no image.
 func (d *Driver) Drop(ctx context.Context, owner string) error {
 	if err := checkIDs(owner); err != nil {
 		return err

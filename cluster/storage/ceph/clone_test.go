@@ -32,7 +32,7 @@ func wantNote(t *testing.T, place storage.Place, want string) {
 	}
 }
 
-// wantImages checks all that the pool has, also in its trash.
+// wantImages checks all images in the pool, including its trash.
 func wantImages(t *testing.T, c cephtest.Cluster, d *Driver, want ...string) {
 	t.Helper()
 	got := strings.Fields(c.RBD(t, "ls", d.pool()) + c.RBD(t, "trash", "ls", "--all", d.pool()))
@@ -41,7 +41,8 @@ func wantImages(t *testing.T, c cephtest.Cluster, d *Driver, want ...string) {
 	}
 }
 
-// testClone: a clone keeps its instant and outlives its volume, and a failed one leaves nothing.
+// testClone checks that a clone keeps its content and outlives its volume, and that a failed one
+// leaves nothing.
 func testClone(t *testing.T, c cephtest.Cluster) {
 	d := open(t, namespace(t, c))
 	id, place := made(t, d)
@@ -68,7 +69,8 @@ func testClone(t *testing.T, c cephtest.Cluster) {
 	wantImages(t, c, d)
 }
 
-// testReplace: a volume gets the content of a clone or a file, and keeps its token and its size.
+// testReplace checks that a volume gets the content of a clone or a file, and keeps its token and
+// its size.
 func testReplace(t *testing.T, c cephtest.Cluster) {
 	d := open(t, namespace(t, c))
 	id, place := made(t, d)
@@ -105,7 +107,8 @@ func testReplace(t *testing.T, c cephtest.Cluster) {
 	wantImages(t, c, d, id, fresh)
 }
 
-// testInterruptedCommit: Drop never costs the volume, wherever a kill has struck the two renames.
+// testInterruptedCommit checks that Drop never loses the volume, wherever a kill interrupts the two
+// renames.
 func testInterruptedCommit(t *testing.T, c cephtest.Cluster) {
 	d := open(t, namespace(t, c))
 	id, place := made(t, d)
@@ -117,7 +120,7 @@ func testInterruptedCommit(t *testing.T, c cephtest.Cluster) {
 		restore := uuid.NewString()
 		require.NoError(t, d.Stage(t.Context(), restore, storage.Volume{ID: id}, clone.Place))
 		c.RBD(t, "rename", d.spec(id), d.spec(imageName(replaced, restore, id)))
-		if other := []string{replaced, "", staged}[step]; other != "" { // amid the first or the second
+		if other := []string{replaced, "", staged}[step]; other != "" { // during the first or the second rename
 			_, err := d.rados(t.Context(), "cp", "rbd_id."+imageName(other, restore, id), "rbd_id."+id)
 			require.NoError(t, err)
 		}

@@ -13,9 +13,9 @@ import (
 // restoredPrefix, followed by an owner, is the metadata key of an image that Stage made for it.
 const restoredPrefix = "ciao.restored."
 
-// Stage prepares the next content of a volume, which need not exist, from a clone or a file. It is
-// at least as large as the present content. Call [Driver.Commit], or not, and then [Driver.Drop].
-// After a Commit for the same owner, Stage and Commit do nothing.
+// Stage prepares a volume's new content from a clone or a file. The volume need not exist, and
+// never shrinks. Optionally call [Driver.Commit], and then always call [Driver.Drop]. After a
+// Commit for the same owner, Stage and Commit do nothing.
 func (d *Driver) Stage(ctx context.Context, owner string, volume storage.Volume, from storage.Place) error {
 	return cluster.Wrap(d.stage(ctx, owner, volume, from), "restore volume %s", volume.ID)
 }
@@ -46,8 +46,8 @@ func (d *Driver) stage(ctx context.Context, owner string, volume storage.Volume,
 	return err
 }
 
-// Commit gives a volume its staged content, and cuts off everybody who has it open. The volume
-// keeps its fencing token.
+// Commit replaces a volume's content with the staged one, and blocklists all clients that have it
+// open. The volume keeps its fencing token.
 func (d *Driver) Commit(ctx context.Context, owner, volume string) error {
 	s, err := d.survey(ctx, owner, volume)
 	if err == nil && !s.committed() {
@@ -115,8 +115,8 @@ func (d *Driver) survey(ctx context.Context, owner, volume string) (s swap, err 
 	return s, errors.Join(d.mend(ctx, &s.present, &s.previous), d.mend(ctx, &s.present, &s.next))
 }
 
-// mend repairs an interrupted `rbd rename`, which leaves one image with both names, so that
-// removing either would destroy it. The name in the pool's directory stays.
+// mend repairs an interrupted `rbd rename`. That leaves one image with both names, and removing
+// either would destroy it. The name in the pool's directory is kept.
 func (d *Driver) mend(ctx context.Context, a, b *image) error {
 	if !a.exists() || a.ID != b.ID {
 		return nil

@@ -117,8 +117,8 @@ func (d *Driver) run(ctx context.Context, program string, args []string, file *o
 	return out.Bytes(), err
 }
 
-// stream runs a program and classifies its error. The program ends with this process, even after a
-// kill, because nobody would know of it later. file is the program's descriptor 3.
+// stream runs a program and classifies its error. The program dies with this process, even after
+// SIGKILL, because nothing would track it afterwards. file becomes its descriptor 3.
 func (d *Driver) stream(ctx context.Context, program string, args []string, file *os.File, w io.Writer) error {
 	command := exec.CommandContext(ctx, program, args...)
 	defer child.Tie(command)()

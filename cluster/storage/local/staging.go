@@ -15,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// PlaceIn is where a directory with the layout of a volume has its content.
+// PlaceIn returns the location of the content in a directory with the layout of a volume.
 func PlaceIn(directory string, content cluster.VolumeContent) storage.Place {
 	if content == cluster.ContentDisk {
 		return storage.Place{File: storage.File{Path: filepath.Join(directory, diskFile), Format: cluster.FormatQcow2}}
@@ -23,8 +23,8 @@ func PlaceIn(directory string, content cluster.VolumeContent) storage.Place {
 	return storage.Place{Directory: filepath.Join(directory, filesName)}
 }
 
-// Area returns a directory for data that is not a volume, and creates it if necessary. It is on the
-// volumes' file system, so data moves between the two by a rename. QEMU can pass through it.
+// Area returns a directory for data other than volumes, and creates it if necessary. It is on the
+// volumes' file system, so data moves between the two by a rename. QEMU may traverse it.
 func (d *Driver) Area(name string) (string, error) {
 	area := d.AreaPath(name)
 	return area, d.classify(os.MkdirAll(area, 0o711))
@@ -43,8 +43,8 @@ func (d *Driver) Stage() (string, error) {
 	return staged, d.classify(err)
 }
 
-// Exchange makes a directory with the layout of a volume the content of a volume that nobody uses,
-// in one step. The directory then has the previous content, or is gone if there was none.
+// Exchange atomically swaps an unused volume's content with a directory that has the layout of a
+// volume. Afterwards the directory has the previous content, or is gone if there was none.
 func (d *Driver) Exchange(id, directory string) error {
 	if !cluster.ValidID(id) {
 		return fmt.Errorf("volume %q: %w: it is not an id", id, cluster.ErrInvalid)
@@ -59,7 +59,7 @@ func (d *Driver) Exchange(id, directory string) error {
 	return cluster.Wrap(d.classify(err), "replace the content of volume %s", id)
 }
 
-// Discard removes a directory of an area. It disappears in one step, and needs no free space.
+// Discard atomically removes a directory from an area. It needs no free space.
 func (d *Driver) Discard(directory string) error {
 	gone := filepath.Join(d.directory, gonePrefix+rand.Text())
 	if err := os.Rename(directory, gone); err != nil {

@@ -137,7 +137,7 @@ func fromVolume(t *testing.T, h Harness, content cluster.VolumeContent) {
 	h.wantNote(t, other, "first") // without its source
 }
 
-// grow: a disk gets the size and keeps its content, and never shrinks.
+// grow checks that a disk grows, keeps its content, and never shrinks.
 func grow(t *testing.T, h Harness, content cluster.VolumeContent) {
 	grower, able := h.Driver.(storage.Grower)
 	if !able {

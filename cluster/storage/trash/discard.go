@@ -18,8 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// DiscardVolume deletes a local volume that nobody uses, and keeps its data as a deletion for a
-// period; zero purges it. It reports whether the trash has the data, also when it is repeated.
+// DiscardVolume deletes an unused local volume, and keeps its data in the trash for a period; zero
+// purges it. It reports whether the trash has the data, even on a repeated call.
 func (t *Trash) DiscardVolume(ctx context.Context, id, deletion string, keep time.Duration) (kept bool, err error) {
 	if !cluster.ValidID(deletion) {
 		return false, fmt.Errorf("deletion %q: %w: it is not an id", deletion, cluster.ErrInvalid)
@@ -69,9 +69,9 @@ func (t *Trash) takeVolume(e *entry, directory string) (err error) {
 // into the trash.
 type Annex func(context.Context) (string, error)
 
-// DiscardRemains moves an instance's own data into the deletion d, of which the caller has set ID,
-// Tenant and Subject. After a crash, repeat it with the remains that are left. Data that cannot be
-// renamed stays where it is and is not kept, because nothing may prevent a deletion.
+// DiscardRemains moves an instance's own data into the deletion d, whose ID, Tenant and Subject the
+// caller sets. After a crash, call it again with the remains that are left. Data that cannot be
+// renamed is left in place and not kept, because nothing may block a deletion.
 func (t *Trash) DiscardRemains(ctx context.Context, d cluster.Deletion, keep time.Duration, remains []storage.Remains, annex Annex) error {
 	if len(remains) == 0 {
 		return nil
@@ -120,7 +120,8 @@ func (t *Trash) fill(ctx context.Context, e *entry, d cluster.Deletion, remains 
 	if err := statefile.WriteJSON(filepath.Join(t.path(e), recordFile), d, true); err != nil {
 		return err
 	}
-	// A journal commits in order, so the driver's removal of the rest cannot overtake the renames.
+	// The file system's journal commits in order, so the driver's removal of the rest cannot
+	// overtake the renames.
 	for k, r := range remains {
 		part := filepath.Join(t.path(e), ids[k])
 		err := moveInto(resolve(part), r.Files)
@@ -152,7 +153,7 @@ func moveInto(part string, files []storage.RemainingFile) error {
 	return nil
 }
 
-// moveToAnnex makes the link first, so that nothing in the annex is ever unknown to the trash.
+// moveToAnnex creates the symbolic link first, so that the trash knows everything in the annex.
 func moveToAnnex(ctx context.Context, part, name string, files []storage.RemainingFile, annex Annex) error {
 	directory, err := annex(ctx)
 	if err != nil {

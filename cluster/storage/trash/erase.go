@@ -19,7 +19,7 @@ import (
 const (
 	// checkEvery is the interval between checks of the free space, while the trash has entries.
 	checkEvery = 500 * time.Millisecond
-	// shutdownWait bounds how long Run waits at its end for files that are being erased.
+	// shutdownWait is how long Run waits for erasing to finish when it stops.
 	shutdownWait = 2 * time.Second
 	// lateness lets the controller expire an entry first, and a last-minute undelete finish.
 	lateness = 10 * time.Minute
@@ -27,8 +27,8 @@ const (
 	maxReserve = 2 << 30
 )
 
-// Run erases what is purged or has expired, and keeps the reserve of each disk free, until ctx
-// ends. It calls evicted when the result of Evicted has grown.
+// Run erases purged and expired entries, and keeps each disk's reserve free, until ctx ends. It
+// calls evicted when Evicted has new entries.
 func (t *Trash) Run(ctx context.Context, evicted func()) {
 	for ctx.Err() == nil {
 		idle := t.expire(time.Now())
@@ -73,7 +73,7 @@ func (t *Trash) expire(now time.Time) (empty bool) {
 	return len(t.entries) == 0
 }
 
-// Relieve makes room on every disk that has deleted data and lacks its reserve.
+// Relieve evicts deleted data from every disk whose free space is below its reserve.
 func (t *Trash) Relieve(ctx context.Context) {
 	if t == nil {
 		return
@@ -91,9 +91,9 @@ func (t *Trash) Relieve(ctx context.Context) {
 	}
 }
 
-// MakeRoom erases deleted data on the file system of an existing path, the oldest first, until
-// that has so many bytes free beside its reserve, or no deleted data is left. It erases nothing for
-// bytes that would not fit even then.
+// MakeRoom evicts deleted data from the file system of an existing path, oldest first, until bytes
+// are free in addition to the reserve, or no deleted data is left. If bytes would not fit even
+// then, it only restores the reserve.
 func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) {
 	if t == nil {
 		return
@@ -115,8 +115,7 @@ func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) {
 	}
 }
 
-// InTheWay reports whether writing so many bytes to the file system of a path would erase deleted
-// data.
+// InTheWay reports whether writing bytes to the file system of a path would evict deleted data.
 func (t *Trash) InTheWay(path string, bytes int64) bool {
 	if t == nil {
 		return false
@@ -143,7 +142,7 @@ func (e *entry) canMakeRoomOn(device uint64) bool {
 	return !e.evicted && e.holds == 0 && e.disk.device == device
 }
 
-// canFree reports whether a copy of so many bytes would fit if all deleted data were erased.
+// canFree reports whether a copy of the given size would fit if all deleted data were erased.
 func (t *Trash) canFree(ctx context.Context, path string, bytes int64) bool {
 	if t.sweep(ctx, false) {
 		flush(path)
@@ -161,8 +160,8 @@ func (t *Trash) canFree(ctx context.Context, path string, bytes int64) bool {
 	return err == nil && missing <= 0
 }
 
-// WithRoom calls do, which writes beside the volumes, and repeats it after erasing more and more
-// deleted data for as long as the disk is full.
+// WithRoom calls do, which writes to the volumes' file system. While do fails because the disk is
+// full, WithRoom evicts more deleted data and retries.
 func (t *Trash) WithRoom(ctx context.Context, do func() error) error {
 	err := do()
 	for count := 1; t != nil && errors.Is(err, cluster.ErrNoCapacity) && ctx.Err() == nil; count *= 2 {
@@ -174,8 +173,7 @@ func (t *Trash) WithRoom(ctx context.Context, do func() error) error {
 	return err
 }
 
-// evict gives up the oldest entries on the file system of a path, and reports whether there were
-// any.
+// evict evicts the oldest entries on the file system of a path, and reports whether there were any.
 func (t *Trash) evict(path string, count int) (found bool) {
 	device := deviceOf(path)
 	t.mu.Lock()
@@ -235,8 +233,8 @@ func (t *Trash) sweep(ctx context.Context, background bool) (found bool) {
 	return true
 }
 
-// eraseDebris releases t.sweeping when none is left. What cannot be erased is tried again by the
-// next launcher.
+// eraseDebris erases all debris, and then releases t.sweeping. The next launcher retries any
+// failures.
 func (t *Trash) eraseDebris() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -285,7 +283,7 @@ func erase(directory string, itself bool) error {
 	return err
 }
 
-// disk is a file system, with a lasting directory on it.
+// disk identifies a file system, with a permanent directory on it.
 type disk struct {
 	device uint64
 	path   string
@@ -306,7 +304,7 @@ func deviceOf(path string) uint64 {
 	return uint64(stat.Dev)
 }
 
-// space describes a file system. One without a limit on inodes has none.
+// space describes a file system's usage. The inode counts are zero if inodes are unlimited.
 type space struct{ size, free, inodes, freeInodes int64 }
 
 func spaceOf(path string) (space, error) {
@@ -316,7 +314,7 @@ func spaceOf(path string) (space, error) {
 	return space{int64(stat.Blocks) * unit, int64(stat.Bavail) * unit, int64(stat.Files), int64(stat.Ffree)}, err
 }
 
-// lacks reports whether erasing is needed for so many bytes.
+// lacks reports whether writing bytes requires eviction.
 func (s space) lacks(bytes int64) bool {
 	return s.free-bytes < min(s.size/10, maxReserve) || s.freeInodes < s.inodes/100
 }

@@ -178,7 +178,7 @@ func (t *Trash) poke() {
 	}
 }
 
-// OfInstance returns the newest deletion of an instance's data that the trash still has.
+// OfInstance returns an instance's newest deletion that is still in the trash.
 func (t *Trash) OfInstance(instance string) (cluster.Deletion, bool) {
 	if t == nil {
 		return cluster.Deletion{}, false
@@ -208,8 +208,7 @@ func (t *Trash) Evicted() (ids []string) {
 	return ids
 }
 
-// Hold keeps a deletion, if the trash has it, from being evicted or expiring until release is
-// called.
+// Hold protects a deletion, if the trash has it, from eviction and expiry until release is called.
 func (t *Trash) Hold(id string) (release func()) {
 	if t == nil {
 		return func() {}
@@ -221,8 +220,9 @@ func (t *Trash) Hold(id string) (release func()) {
 	return func() { t.release(e) }
 }
 
-// Part returns the directory of a held deletion's part, and whether that is on another file system
-// than the volumes. The caller may rename it. ErrNotFound: the deletion has been erased.
+// Part returns the directory of a held deletion's part, and whether it is on a different file
+// system from the volumes. The caller may rename it. Part returns ErrNotFound if the deletion has
+// been erased.
 func (t *Trash) Part(deletion, id string) (directory string, elsewhere bool, err error) {
 	if id != VolumePart && !isPart(id) {
 		return "", false, fmt.Errorf("%w: %.64q is not a part of a deletion", cluster.ErrInvalid, id)
@@ -285,7 +285,7 @@ func (t *Trash) remove(e *entry) error {
 	return nil
 }
 
-// condemn renames a directory, if it exists, to a name whose files are erased. t.mu is held.
+// condemn renames a directory, if it exists, to a name that marks it for erasing. t.mu is held.
 func (t *Trash) condemn(directory, name string) error {
 	err := os.Rename(directory, filepath.Join(t.directory, name))
 	switch {
@@ -311,8 +311,8 @@ func Count(volumes string) (count int) {
 	return count
 }
 
-// Remove erases the trash in a directory of volumes, whose launcher has ended for good, with its
-// parts on other file systems.
+// Remove erases the trash in a volumes directory, including its parts on other file systems. The
+// node's launcher must have stopped permanently.
 func Remove(volumes string) (err error) {
 	directory := filepath.Join(volumes, "."+area)
 	found, _ := os.ReadDir(directory) // RemoveAll reports an error

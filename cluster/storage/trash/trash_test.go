@@ -39,7 +39,7 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// restart forgets all that is not on the disk, as a kill does.
+// restart drops all in-memory state, as a kill does.
 func (b *bench) restart() {
 	var err error
 	b.Trash, err = Open(b.volumes, nil)
@@ -212,7 +212,7 @@ func TestDataOnAnotherFileSystem(t *testing.T) {
 	}
 }
 
-// The launcher may be killed after any call: nothing that is kept gets lost, and all else is
+// The launcher may be killed after any call: kept data is never lost, and everything else is
 // erased.
 func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(5) {

@@ -1,5 +1,5 @@
-// Package usage measures directory trees that tenants control, and says how much of a file system
-// stays free. Start reading at [Measure].
+// Package usage measures directory trees that tenants control, and defines how much of a file
+// system must stay free. Start reading at [Measure].
 package usage
 
 import (
@@ -14,20 +14,20 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// MaxDevices bounds Tree.Devices, which has one more if the tree has more.
+// MaxDevices limits Tree.Devices, which has one extra entry if the list was truncated.
 const MaxDevices = 100
 
 const maxPath = 4000 // programs cannot open a longer one
 
-// Reserve is how many bytes of a file system a copy leaves free, because a guest halts when the
-// file system of its disks is full.
+// Reserve returns how many bytes of a file system a copy must leave free, because a guest halts
+// when the file system that holds its disks is full.
 func Reserve(size int64) int64 { return min(size/10, 512<<20) }
 
 // Tree is what a directory tree holds.
 type Tree struct {
 	Bytes     int64 // of regular files, once for each name, as restic counts
 	Written   int64 // the same without holes
-	Allocated int64 // on the disk; each name of a file has an equal share
+	Allocated int64 // on disk; hard links share a file's blocks equally
 	Entries   int64
 	Sockets   int
 	Devices   []string // the first few, relative to the tree
@@ -35,14 +35,15 @@ type Tree struct {
 	visit Visit
 }
 
-// Visit takes an entry of a tree: a name in an open directory, whose path in the tree is prefix.
+// Visit is called for each entry of a tree: name in the open directory, whose path in the tree is
+// prefix.
 type Visit func(directory int, prefix, name string, stat *unix.Stat_t)
 
 // Measure walks a tree that may be changing. It follows no link, and its memory does not grow with
 // the number of files.
 func Measure(directory string) (Tree, error) { return Inspect(directory, nil) }
 
-// Inspect is [Measure] that also passes each entry to visit.
+// Inspect is like [Measure], but also passes each entry to visit.
 func Inspect(directory string, visit Visit) (Tree, error) {
 	t := Tree{visit: visit}
 	err := t.add(unix.AT_FDCWD, directory, "")

@@ -21,7 +21,7 @@ type Storage struct {
 	snapshots    int
 }
 
-// Repository is what an address holds.
+// Repository is the content at one address.
 type Repository struct {
 	Password  string
 	Manifests map[string]task.Manifest // by id
@@ -30,7 +30,7 @@ type Repository struct {
 	Warnings  []string                 // of every backup
 }
 
-// With passes the repository at an address to use; it is nil if there is none.
+// With calls use with the repository at an address, or with nil if there is none.
 func (s *Storage) With(address string, use func(*Repository)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
