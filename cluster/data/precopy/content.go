@@ -68,6 +68,10 @@ func (p *pass) blocks(from, to *os.File, size int64) error {
 		}
 		at = max(end, at+1)
 	}
+	// Only a hole at the end needs Truncate, which is costly even if it changes nothing.
+	if written, err := to.Seek(0, io.SeekEnd); err != nil || written == size {
+		return err
+	}
 	return to.Truncate(size)
 }
 
