@@ -329,7 +329,21 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 			ID: deletion, Tenant: tenant, Subject: cluster.Subject{Volumes: []cluster.Volume{v}}, Parts: parts, Expires: time.Now().Add(time.Hour),
 		})
 	})
+	snapshot, restore, repository, backup := uuid.NewString(), uuid.NewString(), uuid.NewString(), uuid.NewString()
+	a.Change(func(tx store.Tx) error { // failed hooks quote their output
+		now, failed := time.Now(), cluster.CopyFailed
+		run := cluster.BackupRun{Number: 1, Started: now, Finished: now, Result: cluster.BackupFailed, Missed: []string{"instance web: " + password}}
+		return errors.Join(
+			state.Snapshots.Add(tx, cluster.Snapshot{ID: snapshot, Name: "web", Tenant: tenant, State: failed, Reason: password, Created: now}),
+			state.Restores.Add(tx, cluster.Restore{ID: restore, Tenant: tenant, State: failed, Reason: password, Created: now, Finished: now}),
+			state.Repositories.Add(tx, cluster.Repository{ID: repository, Name: "web", Tenant: tenant, State: cluster.CopyReady, Run: run, Created: now}),
+			state.Backups.Add(tx, cluster.Backup{ID: backup, Name: "web", Tenant: tenant, Repository: repository, State: failed, Reason: password, Created: now}))
+	})
 	return map[string]string{
+		"snapshots":    snapshot,
+		"restores":     restore,
+		"repositories": repository,
+		"backups":      backup,
 		"deletions":    deletion,
 		"services":     service,
 		"jobs":         job,
@@ -404,7 +418,11 @@ func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 				}
 			}
 		}
-		if want := []string{"/events", "/instances", "/instances/{}", "/instances/{}/explanation", "/workloads", "/workloads/{}"}; !slices.Equal(holding, want) {
+		want := []string{
+			"/backups", "/backups/{}", "/events", "/instances", "/instances/{}", "/instances/{}/explanation", "/repositories", "/repositories/{}",
+			"/restores", "/restores/{}", "/snapshots", "/snapshots/{}", "/workloads", "/workloads/{}",
+		}
+		if !slices.Equal(holding, want) {
 			t.Errorf("members read the password at %v, want %v", holding, want)
 		}
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -156,7 +157,14 @@ func serve(t *testing.T, node *talkative, network *memory, http2 bool) (*Server,
 	must(t, err)
 	web, err := authority.Issue(certs.Web("controller"))
 	must(t, err)
-	server := New(Config{Controller: node.Controller, Audit: audit.New(node.db, nil), Users: user.New(user.Config{Store: node.db}), ClientCAs: authority.Pool(), Certificate: func() (tls.Certificate, error) { return *web.TLS(), nil }})
+	server := New(Config{
+		Controller:  node.Controller,
+		Audit:       audit.New(node.db, nil),
+		Users:       user.New(user.Config{Store: node.db}),
+		Backups:     &backup.Manager{Store: node.db},
+		ClientCAs:   authority.Pool(),
+		Certificate: func() (tls.Certificate, error) { return *web.TLS(), nil },
+	})
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() { stopped <- server.Run(ctx, network) }()

@@ -150,14 +150,13 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.ID, i.Subnet, i.MAC, i.Addresses, i.FirstPort = "", "", "", nil, 0
 	i.Desired, i.State, i.Generation = cluster.WantActive, cluster.Pending, 1
 	i.Node, i.Bound, i.Underlay, i.Explanation = "", false, netip.Addr{}, ""
-	i.ImageVolumes, i.Root, i.Resize = "", 0, nil
-	i.Purge = false
+	i.ImageVolumes, i.Root, i.Resize, i.Purge = "", 0, nil, false
 	i.Probe, i.Check, i.AgentLost = cluster.Verdict{}, cluster.Verdict{}, time.Time{}
 	i.Reason, i.Cause, i.Refusals, i.ExitCode, i.Restarts = "", "", nil, nil, 0
 	i.Replaces, i.Replacement, i.Retired = "", "", false
 	i.Created, i.Changed = now, now
 	if t.original != nil {
-		i.Replaces = t.original.ID
+		i.Replaces, i.Restoring = t.original.ID, ""
 	}
 	batch := cluster.Batch{ID: uuid.NewString(), Template: i, Count: t.Count}
 	for _, v := range t.volumes {
