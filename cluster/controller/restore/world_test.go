@@ -247,7 +247,7 @@ func (w *world) step(tx store.Tx, i cluster.Instance) (err error) {
 			w.data[v.ID] = fmt.Sprint(w.writes)
 		}
 	}
-	next := i.State
+	var next cluster.State
 	switch {
 	case i.State == cluster.Deleting:
 		delete(w.running, i.ID)

@@ -43,27 +43,29 @@ func survivor(r store.Reader, tenant string, old cluster.Volume) (cluster.Volume
 // just created. If the instance cannot take the data, it starts without it, and the deletion is
 // kept.
 func GiveAwaited(tx store.Tx, tenant, name string) error {
-	for _, d := range slices.Collect(state.Deletions.By(tx, state.ByAwaited, tenant+"/"+name)) {
-		i, err := state.Instances.Find(tx, tenant, name)
-		if _, gone := state.Deletions.Get(tx, d.ID); err != nil || gone != nil { // protects it
-			return errors.Join(err, gone)
-		}
-		if err := CheckCanGet(tx, i, d); err != nil {
-			d.Awaited = false
-			event := state.InstanceEvent(i, cluster.Warning, "NotUndeleted", fmt.Sprintf("Instance %s starts without its deleted data: %v", name, err))
-			return errors.Join(state.PutEvent(tx, event), state.Deletions.Put(tx, d))
-		}
-		for restore := range state.Restores.By(tx, state.BySource, d.ID) {
-			if len(Remaining(tx, restore).Parts) > 0 {
-				return state.Conflictf("its deleted data is being restored to another instance")
-			}
-		}
-		r, _ := InstanceTarget(tx, i).match(FromDeletion(d))
-		r.Warnings = slices.DeleteFunc(r.Warnings, func(string) bool { return len(r.Parts) == len(d.Parts) }) // they concern only its volumes
-		_, err = FromDeletion(d).begin(tx, r, "instance "+name)
-		return err
+	awaited := slices.Collect(state.Deletions.By(tx, state.ByAwaited, tenant+"/"+name))
+	if len(awaited) == 0 {
+		return nil
 	}
-	return nil
+	d := awaited[0]
+	i, err := state.Instances.Find(tx, tenant, name)
+	if _, gone := state.Deletions.Get(tx, d.ID); err != nil || gone != nil { // protects it
+		return errors.Join(err, gone)
+	}
+	if err := CheckCanGet(tx, i, d); err != nil {
+		d.Awaited = false
+		event := state.InstanceEvent(i, cluster.Warning, "NotUndeleted", fmt.Sprintf("Instance %s starts without its deleted data: %v", name, err))
+		return errors.Join(state.PutEvent(tx, event), state.Deletions.Put(tx, d))
+	}
+	for restore := range state.Restores.By(tx, state.BySource, d.ID) {
+		if len(Remaining(tx, restore).Parts) > 0 {
+			return state.Conflictf("its deleted data is being restored to another instance")
+		}
+	}
+	r, _ := InstanceTarget(tx, i).match(FromDeletion(d))
+	r.Warnings = slices.DeleteFunc(r.Warnings, func(string) bool { return len(r.Parts) == len(d.Parts) }) // they concern only its volumes
+	_, err = FromDeletion(d).begin(tx, r, "instance "+name)
+	return err
 }
 
 // Consume removes the restored parts from a successful restore's source, if that is a deletion. It
