@@ -173,7 +173,9 @@ func (c *copier) whilePaused(ctx context.Context, freeze bool, do func(context.C
 	if err == nil {
 		err = c.carrier.talk(limited, func(monitor *qemu.Monitor) error { return stopFor(limited, monitor, do) })
 	}
-	if err != nil && limited.Err() != nil {
+	// A socket's deadline can fire before the context's own timer does.
+	if deadline, _ := limited.Deadline(); err != nil && (limited.Err() != nil || !time.Now().Before(deadline)) {
+		<-limited.Done()
 		err = context.Cause(limited)
 	}
 	err = cmp.Or(err, c.driver.resume(ctx, c.carrier, c.record))
