@@ -45,7 +45,7 @@ type Client struct {
 	seen   *seen // of a guarded client
 
 	purging bool
-	onUndo  func(api.Undo) // may be nil
+	onUndo  *func(api.Undo) // may be nil; the pointer keeps Client comparable
 
 	bearer    string // a session's token or an API key
 	forwarded string // address of the browser that requests are made for

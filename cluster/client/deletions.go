@@ -25,14 +25,14 @@ func (c *Client) Purging() *Client {
 // must be safe for concurrent use.
 func (c *Client) OnUndo(see func(api.Undo)) *Client {
 	other := *c
-	other.onUndo = see
+	other.onUndo = &see
 	return &other
 }
 
 func (c *Client) noteUndos(response *http.Response) {
 	for _, text := range response.Header.Values(api.UndoHeader) {
 		if undo, ok := api.ParseUndo(text); ok && c.onUndo != nil {
-			c.onUndo(undo)
+			(*c.onUndo)(undo)
 		}
 	}
 }
