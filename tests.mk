@@ -135,7 +135,7 @@ BROWSER = REQUIRE=browser $(GO) $(TEST) -tags browser -count=1 -parallel 4 -time
 
 .PHONY: chromium
 chromium: build
-	@bin/singlevm install --browser
+	@bin/singlevm install --browser --no-start
 
 .PHONY: test-browser
 test-browser: chromium ## Test the web UI in Chromium
