@@ -65,10 +65,12 @@ const (
 	BackupFailed    RunResult = "failed"  // nothing was backed up
 )
 
-// BackupRun is one pass over everything that a repository covers.
+// BackupRun is a scheduled or requested backup of a tenant's instances and volumes to a repository.
+// It creates one Backup for each.
 type BackupRun struct {
 	Number    uint64    `json:"number"`
 	Requested time.Time `json:"requested"`
+	Scheduled bool      `json:"scheduled,omitempty"` // the schedule of a tenant's repository requested it
 	// ids of the instances and volumes to back up; empty means all
 	Only     []string  `json:"only,omitempty"`
 	Started  time.Time `json:"started,omitzero"`
@@ -92,6 +94,7 @@ type Backup struct {
 	Tenant     string       `json:"tenant"`
 	Repository string       `json:"repository"` // id
 	Run        uint64       `json:"run,omitempty"`
+	Scheduled  bool         `json:"scheduled,omitempty"` // see BackupRun
 	State      CopyState    `json:"state"`
 	Reason     string       `json:"reason,omitempty"`
 	Progress   CopyProgress `json:"progress,omitzero"`

@@ -83,7 +83,7 @@ type Instance struct {
 	// results of its checks since its program last started; see Ready
 	Probe Verdict `json:"probe,omitzero"` // by its CNCI
 	Check Verdict `json:"check,omitzero"` // by its node
-	// its node has paused it for a copy of its data, so its checks are suspended
+	// frozen during a snapshot or backup; health checks are suspended meanwhile
 	Paused bool `json:"paused,omitempty"`
 }
 

@@ -71,7 +71,7 @@ type Node struct {
 	// the data without a backup; set only in the result of an evacuation that restores, and never
 	// stored
 	Unrestored []string `json:"-"`
-	Restores   []string `json:"-"` // likewise: the ids of the restores that it has begun
+	Restores   []string `json:"-"` // likewise: the ids of the restores of the node's data
 }
 
 // Reaches says whether the node's instances reach a storage.

@@ -22,6 +22,8 @@ type Restore struct {
 	After string `json:"after,omitempty"`
 	// ids of the instances that were told to stop for it, and have yet to be started again
 	Resume []string `json:"resume,omitempty"`
+	// ids of the lost nodes whose evacuation started or resumed it
+	LostNodes []string `json:"lost_nodes,omitempty"`
 	// the targets still have usable data, so a failure releases them; otherwise they wait for a
 	// retry
 	Intact   bool      `json:"intact,omitempty"`

@@ -36,7 +36,7 @@ type Node struct {
 	Version            string             `json:"version"`
 	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable"`
 	Unrestored         []string           `json:"unrestored,omitempty" doc:"in the answer to an evacuation with restore: the data that is not restored, with the reason"`
-	Restores           []string           `json:"restores,omitempty" doc:"in that answer: the ids of the restores that it has begun"`
+	Restores           []string           `json:"restores,omitempty" doc:"in that answer: the ids of the restores that it has begun, and of the unfinished ones of an earlier evacuation"`
 	Seen               time.Time          `json:"seen" doc:"when it last reported"`
 }
 

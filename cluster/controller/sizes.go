@@ -102,7 +102,7 @@ func checkResizable(r store.Reader, i cluster.Instance, to cluster.Size) error {
 	case i.Replacement != "" || i.Replaces != "":
 		return state.Conflictf("it is moving to another node; wait until that has finished")
 	case i.Restoring != "":
-		return state.Conflictf("it is being restored; wait until that has finished")
+		return state.BeingRestored(r, i.Restoring, "instance", i.Name)
 	case i.Resize.Pending():
 		return state.Conflictf("it is already being resized; wait until that has finished")
 	}

@@ -186,7 +186,7 @@ func (all inventory) locate(s cluster.Subject) (c candidate, found bool) {
 		return c, false
 	} else if err != nil {
 		lost := s.Instance == nil && s.Volumes[0].State == cluster.VolumeLost
-		return blocked(!lost && !errors.Is(err, subject.ErrRestoreFailed), sentence(err))
+		return blocked(!lost && !errors.Is(err, state.ErrRestoreFailed), sentence(err))
 	}
 	if c.Node == "" {
 		node, err := anyNode(all.nodes, subject.Title(s), cluster.StorageCeph)

@@ -175,7 +175,7 @@ func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error
 		result.Restore, err = subject.Rollback(u.tx, subject.VolumeTarget(v), subject.FromDeletion(result.Deletion), subject.RollbackOptions{})
 		return err
 	case v.Restoring != "" && restore.State != cluster.CopyFailed:
-		return state.Conflictf("volume %s is being restored; wait until that has finished, or delete it", v.Name)
+		return state.BeingRestored(u.tx, v.Restoring, "volume", v.Name)
 	}
 	v.State, v.Reason, u.cleared = cluster.VolumeDeleting, "", true
 	return cmp.Or(state.CheckNotCopied(u.tx, v), state.Volumes.Put(u.tx, v))

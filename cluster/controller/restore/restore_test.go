@@ -49,7 +49,7 @@ func TestRollbackRestartsOnlyWhatRan(t *testing.T) {
 		id := w.begin("data", restore.Request{To: "latest"})
 		w.refused(w.deleteSnapshot("first"), "is being restored")
 		_, err := w.rollBack("db", restore.Request{To: "first"})
-		w.refused(err, "already being restored")
+		w.refused(err, "is being restored")
 		w.refused(w.snapshot(snapshot.Request{Instance: "db"}), "is being restored")
 		w.pass(10)
 		w.expectRestore(id, cluster.CopyReady, true)

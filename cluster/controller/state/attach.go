@@ -39,7 +39,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:
 		return fmt.Errorf("%w: it is %s", cluster.ErrConflict, v.State)
 	case v.Restoring != "" && i.Kind == cluster.KindVM && Runs(i):
-		return checkNotRestoring(*v)
+		return BeingRestored(tx, v.Restoring, "volume", VolumeName(*v))
 	case unsuited != nil:
 		return unsuited
 	case v.Node != "" && i.Node != "" && v.Node != i.Node:

@@ -18,8 +18,8 @@ func BeginAsVolume(r store.Reader, volume *cluster.Volume, ref string) error {
 	if source.State != cluster.VolumeAvailable {
 		return fmt.Errorf("volume %q: %w: it is %s; only an available volume can be copied", ref, cluster.ErrConflict, source.State)
 	}
-	if err := checkNotRestoring(source); err != nil {
-		return fmt.Errorf("volume %q: %w", ref, err)
+	if source.Restoring != "" {
+		return BeingRestored(r, source.Restoring, "volume", VolumeName(source))
 	}
 	if source.Growing {
 		return fmt.Errorf("volume %q: %w: it is growing; wait until that has finished", ref, cluster.ErrConflict)

@@ -24,9 +24,10 @@ type Meta struct {
 	// Public rows belong to the operator, and every tenant can read them.
 	Public bool
 	// Hidden rows are the cluster's own. Nobody lists, finds or watches them through the noun, and
-	// they do not count against the tenant's bound.
+	// they do not count toward the tenant's limits (Noun.Bound).
 	Hidden bool
-	// Managed rows are created for the tenant by the cluster, and do not count against its bound.
+	// Managed rows are created by the cluster on a tenant's behalf, and do not count toward the
+	// tenant's limits either.
 	Managed bool
 }
 

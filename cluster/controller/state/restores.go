@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"iter"
 	"time"
 
@@ -25,7 +26,7 @@ func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 			return r, err
 		}
 		if v.Restoring != "" {
-			return r, Conflictf("volume %s is already being restored; wait until that has finished", VolumeName(v))
+			return r, BeingRestored(tx, v.Restoring, "volume", VolumeName(v))
 		}
 		v.Restoring = r.ID
 		if err := Volumes.Put(tx, v); err != nil {
@@ -40,7 +41,7 @@ func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 		return r, err
 	}
 	if i.Restoring != "" {
-		return r, Conflictf("instance %s is already being restored; wait until that has finished", i.Name)
+		return r, BeingRestored(tx, i.Restoring, "instance", i.Name)
 	}
 	i.Restoring = r.ID
 	return r, errors.Join(Instances.Put(tx, i), Restores.Add(tx, r))
@@ -78,12 +79,15 @@ func restoreNode(r store.Reader, i cluster.Instance) string {
 	return peek(r, Restores, i.Restoring).Node
 }
 
-// checkNotRestoring returns ErrConflict while a volume's data is being replaced.
-func checkNotRestoring(v cluster.Volume) error {
-	if v.Restoring != "" {
-		return Conflictf("it is being restored; wait until that has finished, or run `ciao rollback volume %s --retry` if it has failed", VolumeName(v))
+// ErrRestoreFailed is wrapped by [BeingRestored] if a user must retry the restore.
+var ErrRestoreFailed = errors.New("waits for a retry of its failed restore")
+
+// BeingRestored returns the ErrConflict for a volume or instance that waits for a restore.
+func BeingRestored(r store.Reader, restore, noun, name string) error {
+	if peek(r, Restores, restore).State == cluster.CopyFailed {
+		return fmt.Errorf("%w: %s %s %w; run `ciao rollback %[2]s %[3]s --retry`, or delete it", cluster.ErrConflict, noun, name, ErrRestoreFailed)
 	}
-	return nil
+	return Conflictf("%s %s is being restored; wait until that has finished", noun, name)
 }
 
 var unfinishedRestores = flag("unfinished", func(r cluster.Restore) bool { return r.Finished.IsZero() })

@@ -48,7 +48,7 @@ func checkGrowth(r store.Reader, v cluster.Volume, mib int64) error {
 	case mib == v.SizeMiB:
 		return nil
 	case v.Restoring != "":
-		return Conflictf("it is being restored; wait until that has finished")
+		return BeingRestored(r, v.Restoring, "volume", VolumeName(v))
 	case v.State == cluster.VolumeDeleting, v.State == cluster.VolumeFailed, v.State == cluster.VolumeLost:
 		return Conflictf("it is %s, so it cannot grow", v.State)
 	case !mayHaveDisk(v):

@@ -19,10 +19,6 @@ import (
 // ErrNoData is wrapped, together with ErrConflict, if a subject has nothing to copy.
 var ErrNoData = errors.New("has no data")
 
-// ErrRestoreFailed is wrapped, together with ErrConflict, if a subject waits for a user to retry
-// its restore.
-var ErrRestoreFailed = errors.New("waits for a retry of its failed restore")
-
 // Live is the data of a subject as it is now.
 type Live struct {
 	Subject cluster.Subject
@@ -44,7 +40,7 @@ func OfInstance(r store.Reader, i cluster.Instance, include func(cluster.Volume)
 	case i.Desired == cluster.WantDeleted:
 		return Live{}, state.Conflictf("instance %s is being deleted", i.Name)
 	case i.Restoring != "":
-		return Live{}, beingRestored(r, i.Restoring, "instance", i.Name)
+		return Live{}, state.BeingRestored(r, i.Restoring, "instance", i.Name)
 	case unproven:
 		return Live{}, state.Conflictf("instance %s is still starting; wait until it is active", i.Name)
 	}
@@ -74,13 +70,6 @@ func OfVolume(r store.Reader, v cluster.Volume) (Live, error) {
 
 func (l Live) empty() bool { return l.Capture.Instance == "" && len(l.Capture.Volumes) == 0 }
 
-func beingRestored(r store.Reader, id, noun, name string) error {
-	if restore := state.Restores.Peek(r, id); restore != nil && restore.State == cluster.CopyFailed {
-		return fmt.Errorf("%w: %s %s %w; run `ciao rollback %[2]s %[3]s --retry`, or delete it", cluster.ErrConflict, noun, name, ErrRestoreFailed)
-	}
-	return state.Conflictf("%s %s is being restored; wait until that has finished", noun, name)
-}
-
 // OptedOut reports whether an instance's workload has `backup: false`.
 func OptedOut(i cluster.Instance) bool { return i.Spec.Backup != nil && !*i.Spec.Backup }
 
@@ -98,7 +87,7 @@ func ReplacesRootDisk(v cluster.Volume, i cluster.Instance) bool {
 func checkReadable(r store.Reader, v cluster.Volume) error {
 	switch name := state.VolumeName(v); {
 	case v.Restoring != "":
-		return beingRestored(r, v.Restoring, "volume", name)
+		return state.BeingRestored(r, v.Restoring, "volume", name)
 	case v.State == cluster.VolumeLost:
 		return state.Conflictf("volume %s is lost: %s", name, v.Reason)
 	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:

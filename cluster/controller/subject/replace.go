@@ -66,12 +66,12 @@ func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options Rollback
 }
 
 // supersede detaches a target from its previous restore, which must have failed.
-func (p *replacement) supersede(id *string, title string) error {
+func (p *replacement) supersede(id *string, noun, name string) error {
 	if *id == "" {
 		return nil
 	}
 	if old, err := state.Restores.Get(p.tx, *id); err == nil && old.State != cluster.CopyFailed {
-		return state.Conflictf("%s is already being restored; wait until that has finished", title)
+		return state.BeingRestored(p.tx, *id, noun, name)
 	}
 	p.failed, *id, p.restore.Intact = append(p.failed, *id), "", false
 	return nil
@@ -119,7 +119,7 @@ func (p *replacement) prepareVolume(part cluster.Part) error {
 		return err
 	}
 	title, blank := "volume "+state.VolumeName(v), v.Restoring != ""
-	if err := p.supersede(&v.Restoring, title); err != nil {
+	if err := p.supersede(&v.Restoring, "volume", state.VolumeName(v)); err != nil {
 		return err
 	}
 	switch {
@@ -159,7 +159,7 @@ func (p *replacement) prepareInstance() error {
 	p.users = append(p.users, i.ID)
 	p.restore.Intact = p.restore.Intact && i.Bound
 	own := p.restore.Parts[slices.IndexFunc(p.restore.Parts, isOwn)]
-	return cmp.Or(p.supersede(&i.Restoring, title), p.checkPlace(title, i.Node, own), state.Instances.Put(p.tx, i))
+	return cmp.Or(p.supersede(&i.Restoring, "instance", i.Name), p.checkPlace(title, i.Node, own), state.Instances.Put(p.tx, i))
 }
 
 // resetLost recreates lost volumes that are ephemeral or excluded from backups, so that their

@@ -47,6 +47,8 @@ type Manifest struct {
 	Subject cluster.Subject `json:"subject"`
 	Parts   []cluster.Part  `json:"parts"`
 	Taken   time.Time       `json:"taken"`
+	// see cluster.BackupRun
+	Scheduled bool `json:"scheduled,omitempty"`
 	// see cluster.Repository
 	Claimed time.Time `json:"claimed,omitzero"`
 	// id of the restic snapshot that holds the manifest; set only when it is read
