@@ -70,7 +70,8 @@ func (p *decision) remind(at time.Time) {
 // excess purges a tenant's oldest deletions until the rest fit its limits: the number and size of
 // their rows, and a data allowance equal to its disk quota. The newest deletion is always kept.
 // Awaited deletions have a separate allowance, so that deleting the volume or instance that they
-// replace cannot purge them.
+// replace cannot purge them. Superseded deletions may hold a tenant's newest data, and no tenant
+// can cause them, so they are exempt from the data allowance, and the last to go for other limits.
 func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 	tenant, _ := state.Tenants.Get(r, id)
 	limits := map[string]cluster.Limit{}
@@ -79,25 +80,28 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 	}
 	sorting.Sort(all, newestFirst)
 	held := state.Deletions.Held(r, id)
-	var purgeable []cluster.Deletion
+	var superseded, purgeable []cluster.Deletion
 	var dataMiB, awaitedMiB int64
 	for n, d := range all {
-		if d.Awaited && tenant.Quota.DiskMiB.Allows(awaitedMiB+SizeMiB(d)) {
+		switch {
+		case d.Awaited && tenant.Quota.DiskMiB.Allows(awaitedMiB+SizeMiB(d)):
 			awaitedMiB += SizeMiB(d)
-			continue
-		}
-		if dataMiB += SizeMiB(d); n > 0 {
-			purgeable = append(purgeable, d)
+		case d.Superseded:
+			superseded = append(superseded, d)
+		default:
+			if dataMiB += SizeMiB(d); n > len(superseded) {
+				purgeable = append(purgeable, d)
+			}
 		}
 	}
-	for _, d := range slices.Backward(purgeable) {
+	for _, d := range slices.Backward(slices.Concat(superseded, purgeable)) {
 		why := "the tenant's deleted data exceeds its quota disk_mib"
 		switch {
 		case !limits["stored_deletions"].Allows(held.Rows):
 			why = "the tenant has reached its quota stored_deletions"
 		case !limits["stored_deletions_mib"].Allows((held.Bytes + 1<<20 - 1) >> 20):
 			why = "the tenant has reached its quota stored_deletions_mib"
-		case tenant.Quota.DiskMiB.Allows(dataMiB):
+		case d.Superseded, tenant.Quota.DiskMiB.Allows(dataMiB):
 			return steps
 		}
 		row, _ := json.Marshal(d) // it was read from JSON

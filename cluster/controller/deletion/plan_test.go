@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,7 +38,7 @@ func newWorld(t *testing.T) *world {
 		here := cluster.Node{ID: "here", State: cluster.NodeReady, Features: cluster.Features(), Storages: []cluster.Storage{cluster.StorageCeph}}
 		return errors.Join(state.Tenants.Put(tx, w.tenant), state.Usages.Put(tx, state.UsageRow{Tenant: w.tenant.ID}),
 			state.ClaimName(tx, state.TenantClaim("blue"), w.tenant.ID, "tenant", "blue"),
-			state.Nodes.Put(tx, here), state.Nodes.Put(tx, cluster.Node{ID: "away", State: cluster.NodeMissing}))
+			state.Nodes.Put(tx, here), state.Nodes.Put(tx, cluster.Node{ID: "away", Hostname: "node-2", State: cluster.NodeMissing}))
 	})
 	return w
 }
@@ -283,5 +284,34 @@ func TestUndeleteReplacesAFailedRestore(t *testing.T) {
 	result, err := Undelete(t.Context(), transact, state.Site{}, Request{Tenant: w.tenant.ID, Noun: "volume", Ref: "data", Replace: true})
 	if err != nil || result.Restore.Source.Deletion == "" || result.Restore.From != "deleted volume data" {
 		t.Errorf("got %+v, %v", result.Restore, err)
+	}
+}
+
+func TestDataOfAReturnedNodeIsPurgedLast(t *testing.T) {
+	w := newWorld(t)
+	w.deleted("newest", "here", 1)
+	w.deleted("older", "here", 2)
+	for name, age := range map[string]time.Duration{"returned": 3, "returned-first": 4} {
+		d := w.deleted(name, "here", age)
+		d.Superseded = true
+		w.change(func(tx store.Tx) error { return state.Deletions.Put(tx, d) })
+	}
+	for quota, want := range map[cluster.Limit][]string{20: nil, 1: {"purge older"}} {
+		w.tenant.Quota.DiskMiB = quota
+		w.change(func(tx store.Tx) error { return state.Tenants.Put(tx, w.tenant) })
+		w.plans(want...)
+	}
+	for rows, want := range map[cluster.Limit][]string{3: {"purge older"}, 2: {"purge older", "purge returned-first"}} {
+		w.change(func(tx store.Tx) error {
+			return state.SetAllowances(tx, w.tenant.ID, map[string]cluster.Limit{"stored_deletions": rows})
+		})
+		w.plans(want...)
+	}
+}
+
+func TestRefusalNamesTheNode(t *testing.T) {
+	w := newWorld(t)
+	if err := checkNode(w.db.Latest(), w.deleted("far", "away", 1)); !strings.Contains(fmt.Sprint(err), "node node-2,") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -127,10 +127,12 @@ func checkNode(r store.Reader, d cluster.Deletion) error {
 		return nil
 	}
 	switch n, err := state.Nodes.Get(r, d.Node); {
-	case err != nil || n.State == cluster.NodeMissing:
-		return state.Conflictf("its data is on node %s, which is not connected; try again when that is back", d.Node)
+	case err != nil:
+		return state.Conflictf("its data was on node %s, which has been removed", d.Node)
+	case n.State == cluster.NodeMissing:
+		return state.Conflictf("its data is on node %s, which is not connected; try again when it is back", state.NodeName(n))
 	case n.Evacuated && d.Subject.Instance != nil:
-		return state.Conflictf("its data is on node %s, which is evacuated; try again when an operator has run `ciao restore` for it", d.Node)
+		return state.Conflictf("its data is on node %s, which is evacuated; try again when an operator has run `ciao restore %[1]s`", state.NodeName(n))
 	}
 	return nil
 }

@@ -127,7 +127,9 @@ func (keep retention) recordStray(tx store.Tx, node string, report payload.Volum
 		}
 	}
 	v.Storage = cluster.StorageLocal
-	return keep.ofStray(v, node).recordVolume(tx, report.Kept, v, node)
+	d := copies.DeletedVolume(report.Kept, v, node)
+	d.Superseded, keep = superseded(v, node), keep.ofStray(v, node)
+	return copies.RecordDeletion(tx, d, time.Duration(keep), keep.keeps(v))
 }
 
 // maxParts bounds the parts that a node may report of one instance.
@@ -155,6 +157,7 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 		}
 	}
 	d := cluster.Deletion{ID: kept.Deletion, Tenant: i.Tenant, Node: node, Subject: cluster.Subject{Instance: &i}}
+	d.Superseded = err == nil && (i.Node != node || supersededByRestore(tx, i, node))
 	for _, m := range state.MountsOf(tx, i.ID) {
 		m.Volume.SetMounts([]cluster.VolumeMount{{Instance: i.ID, Place: m.Place}})
 		m.Volume.LastMounts = nil

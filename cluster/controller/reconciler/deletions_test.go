@@ -88,3 +88,28 @@ func TestOldCopyOfAnInstanceIsDeletedForItsRestore(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyCopiesOnAFormerNodeAreSuperseded(t *testing.T) {
+	db, day := openRows(t, memstore.New()), retention(24*time.Hour)
+	v := cluster.Volume{ID: uuid.NewString(), Tenant: uuid.NewString(), Node: "new", Made: true}
+	i := cluster.Instance{ID: uuid.NewString(), Tenant: v.Tenant, Kind: cluster.KindVM, Node: "new"}
+	_, err := db.Update(t.Context(), func(tx store.Tx) error {
+		err := errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: v.Tenant, Name: "blue"}), state.Volumes.Put(tx, v), state.Instances.Put(tx, i))
+		for _, node := range []string{"new", "returned"} {
+			kept := &payload.Kept{Deletion: uuid.NewString(), Parts: []payload.KeptPart{{ID: "root"}}}
+			err = errors.Join(err,
+				day.recordStray(tx, node, payload.VolumeReport{Volume: v.ID, Kept: uuid.NewString()}),
+				day.recordInstance(tx, node, payload.InstanceReport{Instance: i.ID, Kept: kept}))
+		}
+		return err
+	})
+	require.NoError(t, err)
+	for d := range state.Deletions.All(db.Latest()) {
+		if d.Superseded != (d.Node == "returned") {
+			t.Errorf("the deletion is %+v", d)
+		}
+	}
+	if n := state.Deletions.Len(db.Latest()); n != 4 {
+		t.Errorf("there are %d deletions", n)
+	}
+}

@@ -79,7 +79,9 @@ func (l *runner) recordKept(ctx context.Context, r cluster.Restore, request task
 			if err != nil {
 				return nil // the node erases it in time
 			}
-			return subject.RecordDeletion(tx, subject.DeletedVolume(deletion, v, r.Node), request.Keep, true)
+			d := subject.DeletedVolume(deletion, v, r.Node)
+			d.Superseded = true
+			return subject.RecordDeletion(tx, d, request.Keep, true)
 		})
 		if err != nil {
 			return nil, err

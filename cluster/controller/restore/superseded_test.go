@@ -44,7 +44,7 @@ func TestCopyOnAReturnedNodeIsKeptBeforeItIsReplaced(t *testing.T) {
 		w.pass(4)
 		r = w.expectRestore(r.ID, cluster.CopyFailed, false)
 		kept := slices.Collect(state.Deletions.By(w.db.Latest(), state.ByOriginal, data.ID))
-		if len(kept) != 1 || kept[0].Node != r.Node || time.Until(kept[0].Expires) < subject.KeepUnreplaced-time.Minute {
+		if len(kept) != 1 || kept[0].Node != r.Node || !kept[0].Superseded || time.Until(kept[0].Expires) < subject.KeepUnreplaced-time.Minute {
 			w.Errorf("the deletions are %+v", kept)
 		}
 	})
