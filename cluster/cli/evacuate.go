@@ -80,6 +80,7 @@ func (w *waitFlags) recovered(ctx context.Context, c *client.Client, streams ter
 	defer line.end()
 	return c.FollowRecovery(ctx, node, w.wait, func(r api.Restore) {
 		tell(streams.Err, "restoring %s from %s, which is %s old", r.Target, r.From, nouns.Age(r.Taken))
+		warnOf(streams, r)
 	}, line.copying)
 }
 

@@ -99,6 +99,12 @@ func (s *session) rollbackData(of resource, example string, begin func(*client.C
 	})
 }
 
+func warnOf(streams terminal.Streams, r api.Restore) {
+	for _, warning := range r.Warnings {
+		tell(streams.Err, "warning: %s", terminal.Printable(warning))
+	}
+}
+
 // restored prints the warnings of a restore. With --wait, it also waits for the restore and its
 // instances.
 func (w *waitFlags) restored(ctx context.Context, c *client.Client, streams terminal.Streams, id string) (api.Restore, error) {
@@ -108,9 +114,7 @@ func (w *waitFlags) restored(ctx context.Context, c *client.Client, streams term
 		defer line.end()
 		return c.AwaitRestore(ctx, id, line.copying)
 	})
-	for _, warning := range r.Warnings {
-		tell(streams.Err, "warning: %s", terminal.Printable(warning))
-	}
+	warnOf(streams, r)
 	if err != nil || !w.wait {
 		return r, err
 	}

@@ -97,7 +97,7 @@ func (c *Client) AwaitRestore(ctx context.Context, id string, see func(reason st
 	return r, err
 }
 
-// FollowRecovery calls announce for each restore that [Client.RecoverNode] started. With await, it
+// FollowRecovery calls announce for each restore that [Client.RecoverNode] returned. With await, it
 // then waits for them, and fails unless all of the node's data is restored. see may be nil.
 func (c *Client) FollowRecovery(ctx context.Context, node api.Node, await bool, announce func(api.Restore), see func(string, cluster.CopyProgress)) error {
 	var begun []api.Restore

@@ -146,7 +146,8 @@ func (m *Manager) manifestOf(view store.Reader, parent string) (Manifest, error)
 		tenant := Tenant{ID: child.Tenant, Name: owner.Name, Folder: folderOf(child.Tenant), Password: opened.Access.Password, Backups: []Backup{}}
 		listed := map[string]bool{}
 		need := func(id string) {
-			b, _ := recovery.LatestBackup(view, child.Tenant, id, parent)
+			latest, _ := recovery.LatestBackup(view, child.Tenant, id, parent)
+			b, _ := state.Backups.Get(view, latest.Source.Backup)
 			if b.Repository == child.ID && !listed[b.ID] {
 				listed[b.ID], tenant.Backups = true, append(tenant.Backups, Backup{backup.OriginOf(b), b.Name, b.Taken, b.Parts})
 			}

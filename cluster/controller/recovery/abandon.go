@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -27,7 +28,7 @@ const operationsPerTransaction = 48
 // Report says what becomes of the data of lost nodes.
 type Report struct {
 	Restored   int       // volumes, and instances with data of their own
-	Restores   []string  // the ids of their restores
+	Restores   []string  // the ids of their restores, and of the unfinished ones of an earlier Abandon
 	Oldest     time.Time // of the backups that they are restored from
 	Unrestored []string  // the other data, each with the reason
 }
@@ -41,6 +42,11 @@ type Report struct {
 func Abandon(ctx context.Context, db store.Store, node string, restore bool) (Report, error) {
 	l := &loss{db: db, node: node, restore: restore}
 	err := l.abandon(ctx)
+	for r := range state.UnfinishedRestores(db.Latest()) {
+		if restore && slices.Contains(r.LostNodes, node) && !slices.Contains(l.report.Restores, r.ID) {
+			l.report.Restores = append(l.report.Restores, r.ID)
+		}
+	}
 	return l.report, state.Classify(err)
 }
 

@@ -165,7 +165,7 @@ func TestLostNodeIsRolledBackToTheLatestBackups(t *testing.T) {
 		"guest": "pending from at-6", "asleep": "stopped from at-7", "loose": "available from at-8",
 	}
 	w.expect(want)
-	if again := w.abandon(true); again.Restored != 0 || again.Unrestored != nil {
+	if again := w.abandon(true); again.Restored != 0 || again.Unrestored != nil || len(again.Restores) != 5 {
 		t.Errorf("a repetition reports %+v", again)
 	}
 	w.expect(want)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -20,49 +21,58 @@ var (
 	errLeftOut  = errors.New("it has `backup: false`, so any backup of it is outdated; `ciao rollback` can restore one")
 )
 
-// LatestBackup returns the latest ready backup that holds a volume, or an instance's own data. It
-// matches only by id, because a deleted volume of the same name had different data. If parent is
+// LatestBackup returns the [subject.Newest] ready backup of a volume, or of an instance's own data.
+// It matches only by id, because a deleted volume of the same name had different data. If parent is
 // the id of a cluster repository, its backups are preferred, because a tenant may have deleted the
 // others since the archive was saved.
-func LatestBackup(r store.Reader, tenant, id, parent string) (latest cluster.Backup, found bool) {
-	preferred := func(b cluster.Backup) bool {
-		repository, _ := state.Repositories.Get(r, b.Repository)
-		return repository.Parent == parent
-	}
+func LatestBackup(r store.Reader, tenant, id, parent string) (latest subject.Copy, found bool) {
+	var all, preferred []subject.Copy
 	for b := range state.Backups.By(r, state.ByOriginal, id) {
 		own := b.Subject.Instance != nil && b.Subject.Instance.ID == id
 		holds := slices.ContainsFunc(b.Parts, func(p cluster.Part) bool {
 			return p.Role == cluster.PartVolume && p.Volume == id || p.Role != cluster.PartVolume && own
 		})
-		better := !found || b.Taken.After(latest.Taken)
-		if found && parent != "" && preferred(b) != preferred(latest) {
-			better = preferred(b)
+		if b.State != cluster.CopyReady || b.Tenant != tenant || !holds {
+			continue
 		}
-		if b.State == cluster.CopyReady && b.Tenant == tenant && holds && better {
-			latest, found = b, true
+		if all = append(all, subject.FromBackup(b)); parent == "" {
+			continue
+		}
+		if repository, _ := state.Repositories.Get(r, b.Repository); repository.Parent == parent {
+			preferred = append(preferred, subject.FromBackup(b))
 		}
 	}
-	return latest, found
+	if len(preferred) > 0 {
+		all = preferred
+	}
+	return subject.Newest(r, all)
 }
 
 // rollBack starts restoring a target from the latest backup of a volume or instance, using the
 // parts that wanted accepts. If it cannot, it returns the cause and changes nothing.
 func (s *step) rollBack(tenant, id string, target subject.Target, wanted func(cluster.Part) bool) (cause, err error) {
-	b, found := LatestBackup(s.tx, tenant, id, s.parent)
+	source, found := LatestBackup(s.tx, tenant, id, s.parent)
 	if !found || s.refusal != nil {
 		return cmp.Or(s.refusal, errNoBackup), nil
 	}
-	if b, err = state.Backups.Get(s.tx, b.ID); err != nil { // protects it
+	if _, err = state.Backups.Get(s.tx, source.Source.Backup); err != nil { // protects it
 		return nil, err
 	}
-	source := subject.FromBackup(b)
-	source.Parts = slices.DeleteFunc(slices.Clone(b.Parts), func(p cluster.Part) bool { return !wanted(p) })
+	source.Parts = slices.DeleteFunc(slices.Clone(source.Parts), func(p cluster.Part) bool { return !wanted(p) })
 	r, err := subject.Rollback(s.tx, target, source, subject.RollbackOptions{Discard: true})
 	if err != nil {
-		return nil, refusedError{fmt.Errorf("backup %s cannot be restored: %w", b.Name, err)}
+		return nil, refusedError{fmt.Errorf("%s cannot be restored: %w", source.Title, err)}
 	}
-	s.restored, s.begun = b.Taken, r.ID
-	return nil, nil
+	return nil, s.track(r, source.Taken)
+}
+
+// track stores a restore as part of the node's recovery. taken is the time of its backup.
+func (s *step) track(r cluster.Restore, taken time.Time) error {
+	s.restored, s.begun = taken, r.ID
+	if s.node != "" && !slices.Contains(r.LostNodes, s.node) {
+		r.LostNodes = append(slices.Clip(r.LostNodes), s.node)
+	}
+	return state.Restores.Put(s.tx, r)
 }
 
 // giveUp reports data as not restored.
@@ -222,7 +232,7 @@ func (s *step) interruptRestore(id string) error {
 	case s.resumes(id):
 		r.State, r.Node, r.Reason, r.Progress = cluster.CopyPending, "", "", cluster.CopyProgress{}
 		b, _ := state.Backups.Get(s.tx, r.Source.Backup)
-		s.restored, s.begun = b.Taken, id
+		return s.track(r, b.Taken)
 	default:
 		r.State, r.Intact, r.Reason = cluster.CopyFailed, false, "node "+s.name+" was lost"
 	}

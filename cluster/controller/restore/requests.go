@@ -26,7 +26,7 @@ func RollBack(tx store.Tx, tenant string, target subject.Target, request Request
 	case request.Retry:
 		return subject.Retry(tx, target, options)
 	case request.To == subject.LatestRef:
-		from, err = subject.Latest(tx, tenant, target, false)
+		from, err = subject.Latest(tx, tenant, target)
 	default:
 		from, err = subject.Find(tx, tenant, request.To)
 	}

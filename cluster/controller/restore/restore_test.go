@@ -115,7 +115,7 @@ func TestFailedRestoreOfNewInstanceWaitsForRetry(t *testing.T) {
 		w.ok(w.createFrom("copy", "first"))
 		w.pass(10)
 		w.expect("copy", cluster.Scheduled)
-		w.refused(w.deleteSnapshot("first"), "can be retried")
+		w.refused(w.deleteSnapshot("first"), "rollback instance copy --retry")
 		_, err := w.rollBack("db", restore.Request{Retry: true})
 		w.refused(err, "does not wait for a failed restore")
 		w.fail(nil)

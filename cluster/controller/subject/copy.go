@@ -25,22 +25,24 @@ type Copy struct {
 	Parts   []cluster.Part
 	Taken   time.Time
 
-	state cluster.CopyState
+	state      cluster.CopyState
+	repository string // of a backup
+	warning    string // why Newest chose it over a newer copy
 }
 
 // FromSnapshot returns a snapshot as a Copy.
 func FromSnapshot(s cluster.Snapshot) Copy {
-	return Copy{cluster.RestoreSource{Snapshot: s.ID}, s.Tenant, "snapshot " + s.Name, s.Node, s.Subject, s.Parts, s.Taken, s.State}
+	return Copy{cluster.RestoreSource{Snapshot: s.ID}, s.Tenant, "snapshot " + s.Name, s.Node, s.Subject, s.Parts, s.Taken, s.State, "", ""}
 }
 
 // FromBackup returns a backup as a Copy.
 func FromBackup(b cluster.Backup) Copy {
-	return Copy{cluster.RestoreSource{Backup: b.ID}, b.Tenant, "backup " + b.Name, "", b.Subject, b.Parts, b.Taken, b.State}
+	return Copy{cluster.RestoreSource{Backup: b.ID}, b.Tenant, "backup " + b.Name, "", b.Subject, b.Parts, b.Taken, b.State, b.Repository, ""}
 }
 
 // FromDeletion returns a deletion as a Copy.
 func FromDeletion(d cluster.Deletion) Copy {
-	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + Title(d.Subject), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady}
+	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + Title(d.Subject), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady, "", ""}
 	if d.Purging {
 		c.state = cluster.CopyDeleting
 	}
@@ -86,9 +88,9 @@ func CheckUnused(r store.Reader, tenant, id string) error {
 	_, _ = state.Usages.Get(r, tenant) // every new restore writes this row
 	for restore := range state.Restores.By(r, state.BySource, id) {
 		if restore.State == cluster.CopyFailed {
-			return state.Conflictf("its restore has failed and can be retried; first retry that, or delete what it was restored to")
+			return state.Conflictf("its restore to %s has failed; first run `ciao rollback %[1]s --retry`, or delete %[1]s", restore.Target)
 		}
-		return state.Conflictf("it is being restored; wait until that has finished")
+		return state.Conflictf("it is being restored to %s; wait until that has finished", restore.Target)
 	}
 	return nil
 }
@@ -235,6 +237,11 @@ func (c Copy) checkBeside(volumes []cluster.Volume) error {
 // begin stores a restore of the copy, with an event.
 func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Restore, error) {
 	r.Tenant, r.Source, r.From, r.Target = c.Tenant, c.Source, c.Title, target
+	for _, warning := range []string{c.warning, c.damage(tx)} {
+		if warning != "" && !slices.Contains(r.Warnings, warning) { // a retry inherits warnings
+			r.Warnings = append(slices.Clip(r.Warnings), warning)
+		}
+	}
 	if slices.ContainsFunc(r.Parts, c.local) {
 		r.Node = c.Node
 		if n, err := state.Nodes.Get(tx, c.Node); err != nil || n.State == cluster.NodeMissing && n.Evacuated {

@@ -86,34 +86,6 @@ func Remaining(r store.Reader, restore cluster.Restore) cluster.Restore {
 	return restore
 }
 
-// LatestRef is the name with which users select the result of [Latest].
-const LatestRef = "latest"
-
-// Latest returns the tenant's newest copy that a target can be rolled back to: a snapshot or a
-// backup, or with backupsOnly a backup. It skips the snapshots that rollbacks have made.
-func Latest(r store.Reader, tenant string, t Target, backupsOnly bool) (Copy, error) {
-	var latest Copy
-	consider := func(c Copy) {
-		if c.state == cluster.CopyReady && c.Taken.After(latest.Taken) && t.isOf(c) {
-			if r, err := t.match(c); err == nil && !t.awayFrom(c, r) {
-				latest = c
-			}
-		}
-	}
-	for b := range state.Backups.By(r, state.ByTenant, tenant) {
-		consider(FromBackup(b))
-	}
-	for s := range state.Snapshots.By(r, state.ByTenant, tenant) {
-		if !backupsOnly && s.Restore == "" {
-			consider(FromSnapshot(s))
-		}
-	}
-	if latest.Tenant == "" {
-		return latest, fmt.Errorf("%w: %s has no snapshot or backup that is ready", cluster.ErrNotFound, t.title())
-	}
-	return Get(r, latest.Source) // protects it
-}
-
 // awayFrom reports whether a target of a restore is on another node than its part of the copy.
 func (t Target) awayFrom(c Copy, r cluster.Restore) bool {
 	return slices.ContainsFunc(r.Parts, func(part cluster.Part) bool {
