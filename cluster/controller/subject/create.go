@@ -154,6 +154,7 @@ type builder struct {
 	spec     cluster.WorkloadSpec
 	clone    bool // the original still exists
 	restore  cluster.Restore
+	noBackup []int // indexes of the entries in spec.Volumes that create a volume with `backup: false`
 }
 
 func (b *builder) warn(format string, arguments ...any) {
@@ -199,8 +200,9 @@ func (b *builder) findImage() error {
 // addVolumes gives the instance a volume at each place where the original had one.
 func (b *builder) addVolumes() error {
 	type mount struct {
-		place cluster.VolumePlace
-		entry cluster.VolumeSpec
+		place    cluster.VolumePlace
+		entry    cluster.VolumeSpec
+		noBackup bool
 	}
 	var mounts []mount
 	for _, old := range b.Subject.Volumes {
@@ -214,11 +216,14 @@ func (b *builder) addVolumes() error {
 		}
 		for _, place := range places {
 			entry.Target, entry.ReadOnly, entry.Subpath, entry.Shared = place.Target, place.ReadOnly, place.Subpath, place.Shared && entry.Volume != ""
-			mounts = append(mounts, mount{place, entry})
+			mounts = append(mounts, mount{place, entry, old.NoBackup && entry.Volume == ""})
 		}
 	}
 	sorting.SortStable(mounts, func(a, b mount) int { return cmp.Compare(a.place.Number, b.place.Number) })
 	for _, m := range mounts {
+		if m.noBackup {
+			b.noBackup = append(b.noBackup, len(b.spec.Volumes))
+		}
 		b.spec.Volumes = append(b.spec.Volumes, m.entry)
 	}
 	return nil
@@ -226,7 +231,7 @@ func (b *builder) addVolumes() error {
 
 func (b *builder) volumeFor(old cluster.Volume) (cluster.VolumeSpec, error) {
 	if part, copied := b.partOf(old.ID); copied {
-		v, part, err := b.addVolume(b.tx, b.site, part, VolumeOptions{Name: b.freeName(old.Name)}, old.Ephemeral)
+		v, part, err := b.addVolume(b.tx, b.site, part, VolumeOptions{Name: b.freeName(old.Name), NoBackup: old.NoBackup}, old.Ephemeral)
 		b.restore.Parts = append(b.restore.Parts, part)
 		return cluster.VolumeSpec{Volume: v.ID}, err
 	}
@@ -334,6 +339,14 @@ func (b *builder) admit() (cluster.Instance, error) {
 	}
 	if _, err := state.Unfold(b.tx, batch.ID, b.site.SharedPorts); err != nil {
 		return cluster.Instance{}, err
+	}
+	for n, m := range state.MountsOf(b.tx, batch.InstanceID(0)) { // in the order of spec.Volumes
+		if slices.Contains(b.noBackup, n) {
+			m.Volume.NoBackup = true
+			if err := state.Volumes.Put(b.tx, m.Volume); err != nil {
+				return cluster.Instance{}, err
+			}
+		}
 	}
 	return state.Instances.Get(b.tx, batch.InstanceID(0))
 }

@@ -168,3 +168,23 @@ func TestCreateVolumeChoosesAPart(t *testing.T) {
 		}
 	}
 }
+
+func TestNewVolumesStayOutOfBackups(t *testing.T) {
+	db, b := open(t), forged()
+	for n, name := range []string{"cache", "logs", "copied", "spool"} { // the backup holds only data and copied
+		v := cluster.Volume{ID: name, Name: name, SizeMiB: 1, Instance: "old", NoBackup: name != "logs"}
+		v.Place = cluster.VolumePlace{Target: "/" + name, Number: []int{-1, 1, 2, 3}[n]}
+		b.Subject.Volumes = append(b.Subject.Volumes, v)
+	}
+	b.Parts = append(b.Parts, cluster.Part{ID: "q", Role: cluster.PartVolume, Volume: "copied", Content: cluster.ContentFiles})
+	i, _, err := createInstance(t, db, b)
+	var excluded []string
+	for _, m := range state.MountsOf(db.Latest(), i.ID) {
+		if m.Volume.NoBackup {
+			excluded = append(excluded, m.Place.Target)
+		}
+	}
+	if err != nil || !slices.Equal(excluded, []string{"/cache", "/copied", "/spool"}) {
+		t.Errorf("backups leave out %q: %v", excluded, err)
+	}
+}
