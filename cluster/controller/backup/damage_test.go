@@ -88,16 +88,3 @@ func TestRunDoesNotWaitForAFailedRestore(t *testing.T) {
 		w.check(run.Finished.Sub(run.Started) < patience && strings.Contains(strings.Join(run.Missed, ""), "rollback volume data --retry"), "run %+v", run)
 	})
 }
-
-func TestRequestedRunsKeepEarlierPeriods(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.volume("data", "a")
-		w.create(Settings{Schedule: new("@daily"), Keep: &cluster.Retention{Last: 2, Daily: 3}})
-		w.pass(3 * day)
-		oldest := w.backups()[0]
-		for range 5 {
-			w.run()
-		}
-		w.check(w.stored() == 4 && w.backups()[0].ID == oldest.ID, "%d are stored", w.stored())
-	})
-}

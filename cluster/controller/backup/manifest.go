@@ -36,6 +36,7 @@ func backupIn(m task.Manifest, tenant string, owns func(id string) bool) (cluste
 	in.AddIf(m.Subject.Instance == nil && len(m.Subject.Volumes) != 1, "subject", "must be an instance or one volume")
 	in.name("name", m.Name)
 	b := cluster.Backup{Origin: m.ID, Name: m.Name, Tenant: tenant, State: cluster.CopyReady, Manifest: m.Snapshot, Created: m.Taken.UTC(), Taken: m.Taken.UTC()}
+	b.Scheduled = m.Scheduled
 	if i := m.Subject.Instance; i != nil {
 		b.Subject.Instance = in.instance(*i)
 	}

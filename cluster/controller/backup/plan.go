@@ -110,6 +110,7 @@ func plan(s situation) step {
 	if !due.IsZero() {
 		r.Scheduled = due
 		request(&r, nil, s.now)
+		r.Run.Scheduled = true
 		return step{repository: &r}
 	}
 	return step{at: earlier(next, maintenance.at)}
@@ -226,6 +227,7 @@ func (s situation) backupOf(c candidate) *cluster.Backup {
 		Repository: r.ID,
 		Managed:    r.Parent != "",
 		Run:        r.Run.Number,
+		Scheduled:  r.Run.Scheduled,
 		State:      cluster.CopyPending,
 		Subject:    c.Subject,
 		Parts:      c.Capture.Volumes,
@@ -237,7 +239,7 @@ func (s situation) backupOf(c candidate) *cluster.Backup {
 
 // Unreliable is added to the misses of every run to a damaged repository, because restic does not
 // upload data that its index already lists, even if that data is corrupt.
-const Unreliable = "a reliable copy: the repository is damaged, and new backups may share its damaged data; create a new repository, and back up to it"
+const Unreliable = "potentially all data: the repository is damaged, and new backups may share its damaged data; create a new repository, and back up to it"
 
 // finish applies retention, and then records the run's result.
 func (s situation) finish(r cluster.Repository, missed []string) step {

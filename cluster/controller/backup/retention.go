@@ -123,12 +123,17 @@ func (s situation) retain() (changed []cluster.Backup) {
 				continue
 			}
 		}
-		times := make([]time.Time, len(all))
-		for k, n := range all {
-			times[k] = ready[n].Taken
-		}
-		for k, keep := range keptIn(r.Keep, zone, times) {
-			kept[all[k]] = kept[all[k]] || keep
+		// The policy also applies to the scheduled backups alone, so that requested runs cannot
+		// displace them.
+		scheduled := slices.DeleteFunc(slices.Clone(all), func(n int) bool { return r.Schedule == "" || !ready[n].Scheduled })
+		for _, group := range [][]int{all, scheduled} {
+			times := make([]time.Time, len(group))
+			for k, n := range group {
+				times[k] = ready[n].Taken
+			}
+			for k, keep := range keptIn(r.Keep, zone, times) {
+				kept[group[k]] = kept[group[k]] || keep
+			}
 		}
 	}
 	for n, b := range slices.Backward(ready) {

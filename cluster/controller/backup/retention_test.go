@@ -153,3 +153,28 @@ func TestRetentionKeepsALostRootDisk(t *testing.T) {
 		w.expect("instance guest:  data", "volume data: data") // the root disk has no name
 	})
 }
+
+func TestRequestedRunsDisplaceNoScheduledBackup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		expect := func(want ...uint64) {
+			t.Helper()
+			var runs []uint64
+			for _, b := range w.backups() {
+				runs = append(runs, b.Run)
+			}
+			w.check(slices.Equal(runs, want) && w.stored() == len(want), "it keeps the runs %v, want %v", runs, want)
+		}
+		w.volume("data", "a")
+		w.create(Settings{Schedule: new("0 3 * * *"), Keep: &cluster.Retention{Last: 2}})
+		w.pass(3 * day)
+		for range 5 {
+			w.run()
+		}
+		expect(2, 3, 7, 8)
+		w.pass(2 * day)
+		expect(9, 10)
+		require.NoError(t, w.Delete(w.t.Context(), red, "offsite", anyVersion))
+		w.create(Settings{})
+		w.check(w.backups()[0].Scheduled, "the manifest does not say that its run was scheduled")
+	})
+}

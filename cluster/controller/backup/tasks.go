@@ -90,7 +90,7 @@ func (r *runner) backUp(ctx context.Context, id string) error {
 	if failure == nil {
 		request := &task.Backup{
 			Capture:  subject.Replaced(view, cluster.Snapshot{Subject: b.Subject, Parts: b.Parts}).Capture,
-			Manifest: task.Manifest{Version: task.ManifestVersion, ID: b.ID, Name: b.Name, Subject: b.Subject, Claimed: repository.Claimed},
+			Manifest: task.Manifest{Version: task.ManifestVersion, ID: b.ID, Name: b.Name, Subject: b.Subject, Scheduled: b.Scheduled, Claimed: repository.Claimed},
 		}
 		result, failure = r.call(ctx, repository, loop.Call{
 			Node:    b.Node,
@@ -224,7 +224,7 @@ func recordChore(r *cluster.Repository, done chore, damage string, failure error
 func Failure(what string, at time.Time, err error) string {
 	reason := fmt.Sprintf("it could not %s at %s: %s", what, at.UTC().Format(time.RFC3339), sentence(err))
 	if chore(what) == verifyAll { // other chores are retried automatically
-		reason += "; then run `ciao backup --verify` again"
+		reason += "; after fixing the cause, repeat `ciao backup --verify`"
 	}
 	return reason
 }

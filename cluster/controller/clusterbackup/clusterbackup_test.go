@@ -256,3 +256,15 @@ func TestNoArchiveExpiresWhileAKeptOneIsUnreadable(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedWeeklyVerificationIsNamed(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(nil)
+		w.server.Lock()
+		w.repositories[bucket].checkFailure = errors.New("out of memory")
+		w.server.Unlock()
+		if r := w.after(backup.Week + 24*time.Hour); !strings.Contains(r.Reason, "could not verify") {
+			w.Errorf("the reason is %q", r.Reason)
+		}
+	})
+}

@@ -24,6 +24,7 @@ const damaged = task.Damaged
 // prunes. Failed steps are retried after the next run.
 func (j *job) maintain(ctx context.Context, repository Restic) error {
 	var failure error
+	chore := "verify a sample of its data"
 	verified, pruned, damage := j.r.Verified, j.r.Pruned, j.r.Damage
 	if time.Since(cmp.Or(verified, j.r.Created)).Abs() >= backup.Week {
 		if failure = repository.Check(ctx, backup.WeeklyPercent); errors.Is(failure, restic.ErrDamaged) {
@@ -34,9 +35,10 @@ func (j *job) maintain(ctx context.Context, repository Restic) error {
 		}
 	}
 	if failure == nil && damage == "" { // otherwise an old archive may be the only intact one
-		failure = j.retain(ctx, repository)
+		chore, failure = "remove old backups", j.retain(ctx, repository)
 	}
 	if failure == nil && damage == "" && time.Since(cmp.Or(pruned, j.r.Created)).Abs() >= backup.Week {
+		chore = "free unused space"
 		if failure = repository.Prune(ctx); failure == nil {
 			pruned = time.Now().UTC()
 		}
@@ -46,7 +48,7 @@ func (j *job) maintain(ctx context.Context, repository Restic) error {
 	}
 	return j.change(ctx, func(r *cluster.Repository) cluster.Event {
 		r.Verified, r.Pruned = verified, pruned
-		return record(r, "remove old backups", damage, failure)
+		return record(r, chore, damage, failure)
 	})
 }
 

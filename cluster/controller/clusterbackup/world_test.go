@@ -43,10 +43,11 @@ type server struct {
 }
 
 type repository struct {
-	password  string
-	archives  []restic.Snapshot
-	files     map[string][]byte        // the archives' manifests, by id
-	manifests map[string]task.Manifest // of a tenant's backups, by id
+	checkFailure error
+	password     string
+	archives     []restic.Snapshot
+	files        map[string][]byte        // the archives' manifests, by id
+	manifests    map[string]task.Manifest // of a tenant's backups, by id
 }
 
 // connection implements Restic.
@@ -104,8 +105,12 @@ func (c connection) Forget(_ context.Context, ids []string) error {
 	})
 }
 
-func (c connection) Prune(context.Context) error      { return c.with(func(*repository) {}) }
-func (c connection) Check(context.Context, int) error { return c.with(func(*repository) {}) }
+func (c connection) Prune(context.Context) error { return c.with(func(*repository) {}) }
+
+func (c connection) Check(context.Context, int) (failure error) {
+	err := c.with(func(r *repository) { failure = r.checkFailure })
+	return errors.Join(err, failure)
+}
 
 // task is a task.Runner. The node "blind" sees no file.
 func (s *server) task(_ context.Context, node string, request task.Request, _ task.Report) (result task.Result, err error) {
