@@ -59,6 +59,7 @@ type step struct {
 	add         *cluster.Backup // without id and name
 	put, remove []cluster.Backup
 	event       cluster.Event
+	backlog     backlog // the subjects that the run can start next
 
 	chore chore
 	at    time.Time
@@ -188,6 +189,7 @@ func (s situation) running() step {
 	remaining := s.remaining(begun)
 	run := &r.Run
 	run.Subjects, run.Done, run.Reason, run.Waiting = len(begun)+len(remaining), done, "", time.Time{}
+	start := step{repository: &r, backlog: backlog{}}
 	for _, c := range remaining {
 		_, id, _ := c.Subject.Identify()
 		refusal := cmp.Or(s.refused[id], s.refused[""])
@@ -201,9 +203,14 @@ func (s situation) running() step {
 			if missed = append(missed, subject.Title(c.Subject)+": "+c.obstacle); c.passing && run.Reason == "" {
 				run.Reason = subject.Title(c.Subject) + ": " + c.obstacle
 			}
-		case queued < maxQueued && onNode[c.Node] < maxQueuedPerNode:
-			return step{repository: &r, add: s.backupOf(c)}
+		case start.add == nil && queued < maxQueued && onNode[c.Node] < maxQueuedPerNode:
+			start.add = s.backupOf(c)
+		default:
+			start.backlog[c.Node] = append(start.backlog[c.Node], id)
 		}
+	}
+	if start.add != nil || len(start.backlog) > 0 {
+		return start
 	}
 	if queued == 0 && run.Reason != "" {
 		run.Waiting = cmp.Or(s.repository.Run.Waiting, s.now)

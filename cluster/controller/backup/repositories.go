@@ -185,7 +185,7 @@ func (m *Manager) Delete(ctx context.Context, scope, ref string, check Precondit
 	})
 	// The loop would do the rest, but the name should be free when the request returns.
 	for err == nil && state.Repositories.Has(m.Store.Latest(), r.ID) {
-		_, err = advance(ctx, m.Store, r.ID, nil)
+		_, err = advance(ctx, m.Store, r.ID, &note{})
 	}
 	return state.Classify(err)
 }

@@ -50,6 +50,7 @@ type note struct {
 	until   time.Time
 	run     uint64
 	refused map[string]string // in that run; see situation
+	backlog backlog
 }
 
 // summary changes whenever a repository may need another step. Only a step adds an unfinished
@@ -110,7 +111,7 @@ func (r *runner) round(ctx context.Context, workers *loop.Workers) (due time.Tim
 }
 
 func (r *runner) step(ctx context.Context, id string, n *note) {
-	next, err := advance(ctx, r.env.Store, id, n.refused)
+	next, err := advance(ctx, r.env.Store, id, n)
 	now := time.Now().Round(0) // only the wall clock
 	switch {
 	case err != nil:
@@ -125,31 +126,39 @@ func (r *runner) step(ctx context.Context, id string, n *note) {
 }
 
 // advance executes the next step of a repository. If the store refuses to add a backup, advance
-// records that in refused, and returns the step without an error.
-func advance(ctx context.Context, db store.Store, id string, refused map[string]string) (next step, err error) {
+// records that in the note, and returns the step without an error.
+func advance(ctx context.Context, db store.Store, id string, n *note) (next step, err error) {
 	for _, batch := range []int{batchSize, 1} {
 		_, err = db.Update(ctx, func(tx store.Tx) error {
-			s, found := situationOf(tx, id)
-			if next = (step{}); !found {
+			r, err := state.Repositories.Get(tx, id)
+			if next = (step{}); err != nil {
 				return nil
 			}
-			s.batch, s.refused = batch, refused
-			if r := s.repository; r.Run.Unfinished() && r.State != cluster.CopyDeleting {
-				s.inventory = inventoryOf(db.Latest(), r.Tenant) // a transaction cannot read so many rows by their keys
+			view := db.Latest() // a transaction cannot read so many rows by their keys
+			var decided bool
+			if next, decided = n.backlog.next(view, r, n.refused); !decided {
+				s, _ := situationOf(tx, id)
+				s.batch, s.refused = batch, n.refused
+				if r.Run.Unfinished() && r.State != cluster.CopyDeleting {
+					s.inventory = inventoryOf(view, r.Tenant)
+				}
+				next = plan(s)
 			}
-			next = plan(s)
-			return take(tx, s.repository, next)
+			return take(tx, r, next)
 		})
 		if !errors.Is(err, store.ErrTooLarge) {
 			break
 		}
 	}
+	if err == nil && next.backlog != nil {
+		n.backlog = next.backlog
+	}
 	switch {
 	case next.add != nil && errors.Is(err, cluster.ErrOverQuota):
-		refused[""] = sentence(err)
+		n.refused[""] = sentence(err)
 	case next.add != nil && errors.Is(err, store.ErrTooLarge):
 		_, subject, _ := next.add.Subject.Identify()
-		refused[subject] = sentence(err)
+		n.refused[subject] = sentence(err)
 	default:
 		return next, err
 	}

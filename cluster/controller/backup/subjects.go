@@ -26,19 +26,21 @@ type inventory struct {
 }
 
 func inventoryOf(r store.Reader, tenant string) inventory {
-	all := inventory{
-		instances: map[string]cluster.Instance{},
-		volumes:   slices.Collect(state.Volumes.By(r, state.ByTenant, tenant)),
-		nodes:     slices.Collect(state.Nodes.All(r)),
+	all := emptyInventory(r)
+	all.volumes = slices.Collect(state.Volumes.By(r, state.ByTenant, tenant))
+	for i := range state.Instances.By(r, state.ByTenant, tenant) {
+		all.instances[i.ID] = i
 	}
+	return all
+}
+
+func emptyInventory(r store.Reader) inventory {
+	all := inventory{instances: map[string]cluster.Instance{}, nodes: slices.Collect(state.Nodes.All(r))}
 	all.describe = func(s cluster.Subject) (subject.Live, error) {
 		if s.Instance == nil {
 			return subject.OfVolume(r, s.Volumes[0])
 		}
 		return subject.OfInstance(r, *s.Instance, func(v cluster.Volume) bool { return has(s.Volumes, v.ID) })
-	}
-	for i := range state.Instances.By(r, state.ByTenant, tenant) {
-		all.instances[i.ID] = i
 	}
 	return all
 }

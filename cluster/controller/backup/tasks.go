@@ -124,6 +124,10 @@ func record(tx store.Tx, b cluster.Backup, started time.Time, result task.Result
 	default:
 		b.State, b.Parts, b.Manifest, b.Stored, b.Taken = cluster.CopyReady, result.Parts, result.Manifest, result.Stored, result.Taken.UTC()
 		b.Warnings = Abridge(slices.Concat(b.Warnings, result.Warnings))
+		if r, err := state.Repositories.Get(tx, b.Repository); err == nil && r.Run.Unfinished() && r.Run.Number == b.Run {
+			r.Run.Done++ // plan counts them again when the backlog is empty
+			return errors.Join(state.Repositories.Put(tx, r), state.Backups.Put(tx, b))
+		}
 	}
 	return state.Backups.Put(tx, b)
 }
