@@ -13,6 +13,7 @@ type OwnData struct {
 	Role   cluster.PartRole
 	Target string // of a directory, in the instance
 	Place  storage.Place
+	Base   storage.File // the backing file, if the disk is an overlay
 }
 
 // Owner is a driver whose instances have own data: root disks, UEFI variables or VOLUME

@@ -126,13 +126,11 @@ func (l *Launcher) fillVolume(ctx context.Context, keeper storage.Driver, v payl
 		}
 		origin.Image = &storage.Image{Path: path, Format: v.Image.Content.Format}
 	}
-	create := func() error {
-		return keeper.Create(ctx, storage.Volume{ID: v.ID, Content: v.Content, SizeMiB: v.SizeMiB}, origin)
-	}
+	volume := storage.Volume{ID: v.ID, Content: v.Content, SizeMiB: v.SizeMiB}
 	if v.Storage == cluster.StorageCeph {
-		return create()
+		return keeper.Create(ctx, volume, origin)
 	}
-	return l.config.Trash.WithRoom(ctx, create)
+	return l.config.Trash.CreateVolume(ctx, keeper, volume, origin)
 }
 
 // volumes prepares the instance's volumes.

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -344,7 +345,7 @@ func (c *fileCapture) warn(format string, arguments ...any) {
 func (c *fileCapture) rest() (bytes int64) {
 	for _, source := range c.sources {
 		// The parent has the other names of hard links.
-		bytes += allocated(source.place.Directory) - allocated(filepath.Dir(c.copies[partName(source.Part)].place.Directory))
+		bytes += usage.Allocated(source.place.Directory) - usage.Allocated(filepath.Dir(c.copies[partName(source.Part)].place.Directory))
 	}
 	return bytes
 }

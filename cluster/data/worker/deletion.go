@@ -12,18 +12,24 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
-// fetchDeletion returns a directory that has a part of a deletion in the layout of a volume. That
-// is the part's own, in the trash, if a rename can put it in place. Otherwise it is the given empty
-// one, with a copy. So the trash has all the data until the restore commits.
-func (j job) fetchDeletion(ctx context.Context, deletion string, part cluster.Part, directory string) (string, error) {
+// deletedPart is the location of a part of a deletion. It is either a directory with the layout of
+// a volume, or a disk that must be converted.
+type deletedPart struct {
+	directory  string
+	elsewhere  bool // on a different file system from the volumes
+	disk, base storage.File
+}
+
+func (j job) findDeleted(deletion string, part cluster.Part) (deletedPart, error) {
 	if part.ID == "" {
 		part.ID = trash.VolumePart
 	}
 	from, elsewhere, err := j.Trash.Part(deletion, part.ID)
 	if err != nil {
-		return "", err
+		return deletedPart{}, err
 	}
 	file := func(kind storage.RemainingKind, format cluster.ImageFormat) (storage.File, bool) {
 		path := filepath.Join(from, string(kind))
@@ -40,31 +46,47 @@ func (j job) fetchDeletion(ctx context.Context, deletion string, part cluster.Pa
 	}
 	whole := part.Content == cluster.ContentFiles && isDirectory || part.Content == cluster.ContentDisk && isDisk
 	switch {
-	case whole && !elsewhere:
-		return from, nil
 	case whole:
-		return directory, j.copyPart(ctx, from, directory, part)
+		return deletedPart{directory: from, elsewhere: elsewhere}, nil
 	case isRaw:
-		return directory, j.flatten(ctx, raw, storage.File{}, directory)
+		return deletedPart{disk: raw}, nil
 	case isOverlay && hasBase:
-		return directory, j.flatten(ctx, overlay, base, directory)
+		return deletedPart{disk: overlay, base: base}, nil
 	case isOverlay:
-		return "", fmt.Errorf("%w: the image below the deleted disk has left its node's cache, which is on another file system", cluster.ErrNotFound)
+		return deletedPart{}, fmt.Errorf("%w: the deleted disk's base image is no longer in its node's image cache", cluster.ErrNotFound)
 	}
-	return "", fmt.Errorf("%w: the deleted data is missing in %s on its node", cluster.ErrNotFound, from)
+	return deletedPart{}, fmt.Errorf("%w: the deleted data is missing from %s on its node", cluster.ErrNotFound, from)
 }
 
-// flatten writes a standalone disk into a directory.
-func (j job) flatten(ctx context.Context, from, base storage.File, directory string) error {
-	to := filepath.Join(directory, string(storage.RemainingDisk))
-	var bytes int64
-	for _, file := range []storage.File{from, base} {
-		if info, err := os.Stat(file.Path); err == nil {
-			bytes += info.Size()
-		}
+// fetchDeletion returns a directory that holds a part of a deletion, in the layout of a volume. If
+// the part can be renamed into place, that is its directory in the trash. Otherwise the part is
+// copied to the given empty directory. Either way the trash keeps the data until the commit.
+func (j job) fetchDeletion(ctx context.Context, deletion string, part cluster.Part, directory string) (string, error) {
+	from, err := j.findDeleted(deletion, part)
+	switch {
+	case err != nil:
+		return "", err
+	case from.elsewhere:
+		return directory, j.copyPart(ctx, from.directory, directory, part)
+	case from.directory != "":
+		return from.directory, nil
 	}
-	_ = j.makeRoom(ctx, directory, bytes) // the disk may need much less
-	return disk.WhileRoom(ctx, directory, func(ctx context.Context) error { return disk.Convert(ctx, from, base, to) })
+	to := filepath.Join(directory, string(storage.RemainingDisk))
+	return directory, disk.WhileRoom(ctx, directory, func(ctx context.Context) error { return disk.Convert(ctx, from.disk, from.base, to) })
+}
+
+// measureDeletion estimates the disk space that fetchDeletion needs.
+func (j job) measureDeletion(ctx context.Context, deletion string, part cluster.Part) (int64, error) {
+	from, err := j.findDeleted(deletion, part)
+	switch {
+	case err != nil:
+		return 0, err
+	case from.elsewhere:
+		return usage.Allocated(from.directory), nil
+	case from.directory != "":
+		return 0, nil
+	}
+	return disk.Measure(ctx, from.disk, from.base)
 }
 
 func (j job) purge(ctx context.Context, request task.Purge) error {

@@ -41,8 +41,7 @@ func TestInterruptedUndeleteOutlivesTheTrash(t *testing.T) {
 	if _, err := n.job("t").restore(t.Context(), request); !task.IsInterrupted(err) {
 		t.Fatalf("got %v", err)
 	}
-	_ = n.worker.config.Trash.WithRoom(t.Context(), func() error { return cluster.ErrNoCapacity })
-	require.NoError(t, os.Remove(obstacle))
+	require.NoError(t, errors.Join(n.worker.config.Trash.Purge(deletion), os.Remove(obstacle)))
 	_, err := n.job("t").restore(t.Context(), request)
 	require.NoError(t, err)
 	waiting, err := n.worker.Waiting(request.Instance)

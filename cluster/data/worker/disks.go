@@ -47,6 +47,7 @@ type diskCapture struct {
 	copies []copied
 	files  []driver.DiskCopy // for the copies on the node
 	room   int64             // bytes that those copies need
+	root   driver.OwnData    // the root disk, if it is an overlay
 	inCeph []string          // ids of the other volumes
 	result task.Result
 }
@@ -61,6 +62,9 @@ func (c *diskCapture) plan(ctx context.Context, to destination, own []driver.Own
 	for _, data := range own {
 		if err := c.addFile(cluster.Part{Role: data.Role, Content: cluster.ContentDisk}, data.Place.File, to); err != nil {
 			return err
+		}
+		if data.Base.Path != "" {
+			c.root = data
 		}
 	}
 	for _, part := range c.what.Volumes {
@@ -147,7 +151,7 @@ func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Contex
 		return write(ctx)
 	}
 	directory := filepath.Dir(c.files[0].To)
-	if err := c.makeRoom(ctx, directory, c.room); err != nil {
+	if err := c.makeRoomForDisks(ctx, directory); err != nil {
 		return err
 	}
 	return disk.WhileRoom(ctx, directory, write)
@@ -203,6 +207,5 @@ func (j job) exportDisk(ctx context.Context, from storage.Place, w io.Writer) er
 
 // importDisk creates a sparse qcow2 file from exactly size raw bytes. It does not sync the file.
 func (j job) importDisk(ctx context.Context, r io.Reader, size int64, to storage.File) error {
-	j.Trash.Relieve(ctx)
 	return disk.WhileRoom(ctx, filepath.Dir(to.Path), func(ctx context.Context) error { return disk.Import(ctx, r, size, to.Path) })
 }

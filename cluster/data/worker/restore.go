@@ -84,7 +84,7 @@ func (j job) stageAndCommit(ctx context.Context, request task.Restore, staging, 
 	record, err := statefile.ReadJSON[journal](name)
 	begun := !errors.Is(err, fs.ErrNotExist)
 	if !begun {
-		record, err = j.stage(ctx, request, staging)
+		record, err = j.stageWithRoom(ctx, request, staging)
 	}
 	var held []driver.Held
 	var release func()

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -63,7 +64,6 @@ func (j job) snapshot(ctx context.Context, request task.Snapshot) (task.Result, 
 			return task.Result{}, err
 		}
 	}
-	j.Trash.Relieve(ctx)
 	staged, err := j.Volumes.Stage()
 	if err != nil {
 		return task.Result{}, err
@@ -155,7 +155,7 @@ func (j job) copyPart(ctx context.Context, source, directory string, part cluste
 		return disk.WhileRoom(ctx, directory, func(ctx context.Context) error { return disk.Copy(ctx, from.File, to.File.Path) })
 	}
 	progress.Total = part.Bytes
-	rest := func() int64 { return allocated(from.Directory) - allocated(directory) }
+	rest := func() int64 { return usage.Allocated(from.Directory) - usage.Allocated(directory) }
 	_, err := precopy.Clone(ctx, from.Directory, to.Directory, j.copyOptions(ctx, directory, &progress, rest))
 	return noRoom(err)
 }

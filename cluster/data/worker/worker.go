@@ -60,6 +60,9 @@ func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request
 		return task.Result{}, err
 	}
 	defer unlock()
+	if request.Snapshot != nil || request.Backup != nil || request.Restore != nil {
+		defer w.config.Trash.Spare()()
+	}
 	j := job{Config: w.config, worker: w, host: host, tenant: request.Tenant, report: report}
 	result, err := j.run(ctx, request)
 	if diskIsFull(err) && w.sweepStaging(true).removed {
@@ -104,6 +107,8 @@ type job struct {
 	host   driver.Host
 	tenant string
 	report task.Report
+
+	keepTrash bool // makeRoom evicts no deleted data
 }
 
 // lock waits until no other task has the key.

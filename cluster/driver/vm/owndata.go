@@ -26,7 +26,11 @@ func (d *Driver) OwnData(_ context.Context, id string) (own []driver.OwnData, er
 		return nil, nil
 	}
 	if described.Base != "" {
-		own = append(own, driver.OwnData{Role: cluster.PartRootDisk, Place: storage.Place{File: disk.Qcow2(c.File(diskFile))}})
+		root := driver.OwnData{Role: cluster.PartRootDisk, Place: storage.Place{File: disk.Qcow2(c.File(diskFile))}}
+		if !c.standalone() {
+			root.Base = storage.File{Path: c.File(baseFile), Format: cluster.ImageFormat(described.Base)}
+		}
+		own = append(own, root)
 	}
 	if described.Firmware == cluster.UEFI {
 		own = append(own, driver.OwnData{Role: cluster.PartVariables, Place: storage.Place{File: storage.File{Path: c.File(varsFile), Format: cluster.FormatRaw}}})

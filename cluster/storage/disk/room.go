@@ -1,13 +1,17 @@
 package disk
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
@@ -23,6 +27,33 @@ func Room(from, to string) int64 {
 		return 0
 	}
 	return info.Blocks * sectorSize
+}
+
+// Measure returns the size of the file that Convert would write.
+func Measure(ctx context.Context, from, backing storage.File) (int64, error) {
+	source, err := filename(from, backing)
+	if err != nil {
+		return 0, err
+	}
+	var size struct{ Required int64 }
+	err = run(ctx, func(r io.Reader) error { return json.NewDecoder(r).Decode(&size) }, "measure", "--output=json", "-O", "qcow2", "--", source)
+	return size.Required, err
+}
+
+// MeasureStream estimates the size of the file that Import would write. It reads r to its end.
+func MeasureStream(r io.Reader) (size int64, err error) {
+	buffer, zeros := make([]byte, clusterSize), make([]byte, clusterSize)
+	for {
+		n, err := io.ReadFull(r, buffer)
+		if !bytes.Equal(buffer[:n], zeros[:n]) {
+			size += clusterSize
+		}
+		if err == io.EOF || err == io.ErrUnexpectedEOF {
+			return size, nil
+		} else if err != nil {
+			return 0, err
+		}
+	}
 }
 
 // WhileRoom calls write, and cancels it before it fills the file system of a directory. The error
@@ -57,7 +88,7 @@ func CheckRoom(directory string, bytes int64) error {
 	if syscall.Statfs(directory, &s) != nil {
 		return nil // the copy reports it
 	}
-	if int64(s.Bavail)*s.Bsize-bytes < usage.Reserve(int64(s.Blocks)*s.Bsize) || s.Ffree < s.Files/200 {
+	if int64(s.Bavail)*s.Bsize-bytes < usage.Reserve(int64(s.Blocks)*s.Bsize) || int64(s.Ffree) < usage.InodeReserve(int64(s.Files)) {
 		return ErrNoRoom
 	}
 	return nil

@@ -6,25 +6,17 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
-
-	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
 const (
 	// checkEvery is the interval between checks of the free space, while the trash has entries.
-	checkEvery = 500 * time.Millisecond
+	checkEvery = 200 * time.Millisecond
 	// shutdownWait is how long Run waits for erasing to finish when it stops.
 	shutdownWait = 2 * time.Second
 	// lateness lets the controller expire an entry first, and a last-minute undelete finish.
 	lateness = 10 * time.Minute
-	// The trash leaves a tenth of a disk free, or maxReserve if that is less.
-	maxReserve = 2 << 30
 )
 
 // Run erases purged and expired entries, and keeps each disk's reserve free, until ctx ends. It
@@ -73,129 +65,27 @@ func (t *Trash) expire(now time.Time) (empty bool) {
 	return len(t.entries) == 0
 }
 
-// Relieve evicts deleted data from every disk whose free space is below its reserve.
-func (t *Trash) Relieve(ctx context.Context) {
-	if t == nil {
-		return
-	}
-	var disks []disk
+// evict evicts the oldest entry on the file system of a path, and reports whether there was one.
+func (t *Trash) evict(path string) bool {
+	device := deviceOf(path)
 	t.mu.Lock()
+	defer t.mu.Unlock()
+	var oldest *entry
 	for _, e := range t.entries {
-		if !e.evicted && !slices.ContainsFunc(disks, func(d disk) bool { return d.device == e.disk.device }) {
-			disks = append(disks, e.disk)
+		if e.canMakeRoomOn(device) && (oldest == nil || e.deleted.Before(oldest.deleted)) {
+			oldest = e
 		}
 	}
-	t.mu.Unlock()
-	for _, d := range disks {
-		t.MakeRoom(ctx, d.path, 0)
-	}
-}
-
-// MakeRoom evicts deleted data from the file system of an existing path, oldest first, until bytes
-// are free in addition to the reserve, or no deleted data is left. If bytes would not fit even
-// then, it only restores the reserve.
-func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) {
-	if t == nil {
-		return
-	}
-	if bytes > 0 && t.InTheWay(path, bytes) && !t.canFree(ctx, path, bytes) {
-		bytes = 0
-	}
-	short := func() bool {
-		s, err := t.statfs(path)
-		return err == nil && ctx.Err() == nil && s.lacks(bytes)
-	}
-	for short() {
-		if t.sweep(ctx, false) && short() {
-			flush(path) // Btrfs frees the space only then
-		}
-		if !short() || !t.evict(path, 1) {
-			return
-		}
-	}
-}
-
-// InTheWay reports whether writing bytes to the file system of a path would evict deleted data.
-func (t *Trash) InTheWay(path string, bytes int64) bool {
-	if t == nil {
+	if oldest == nil {
 		return false
 	}
-	s, err := t.statfs(path)
-	return err == nil && s.lacks(bytes) && len(t.evictable(path)) > 0
-}
-
-// evictable returns the directories of the entries that could make room on the file system of a
-// path.
-func (t *Trash) evictable(path string) (directories []string) {
-	device := deviceOf(path)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, e := range t.entries {
-		if e.canMakeRoomOn(device) {
-			directories = append(directories, t.path(e))
-		}
+	t.logger.Warn("low disk space; erasing deleted data early", "deletion", oldest.id, "disk", path)
+	if err := t.condemn(t.path(oldest), oldest.name()+evictedSuffix); err != nil {
+		t.logger.Error("cannot erase deleted data", "deletion", oldest.id, "error", err)
+		return false
 	}
-	return directories
-}
-
-func (e *entry) canMakeRoomOn(device uint64) bool {
-	return !e.evicted && e.holds == 0 && e.disk.device == device
-}
-
-// canFree reports whether a copy of the given size would fit if all deleted data were erased.
-func (t *Trash) canFree(ctx context.Context, path string, bytes int64) bool {
-	if t.sweep(ctx, false) {
-		flush(path)
-	}
-	s, err := t.statfs(path)
-	missing := bytes + usage.Reserve(s.size) - s.free
-	for _, directory := range t.evictable(path) {
-		for _, part := range append(annexed(directory), directory) {
-			if missing > 0 && ctx.Err() == nil {
-				tree, _ := usage.Measure(part) // what cannot be measured does not count
-				missing -= tree.Allocated
-			}
-		}
-	}
-	return err == nil && missing <= 0
-}
-
-// WithRoom calls do, which writes to the volumes' file system. While do fails because the disk is
-// full, WithRoom evicts more deleted data and retries.
-func (t *Trash) WithRoom(ctx context.Context, do func() error) error {
-	err := do()
-	for count := 1; t != nil && errors.Is(err, cluster.ErrNoCapacity) && ctx.Err() == nil; count *= 2 {
-		if evicted := t.evict(filepath.Dir(t.directory), count); !t.sweep(ctx, false) && !evicted {
-			break
-		}
-		err = do()
-	}
-	return err
-}
-
-// evict evicts the oldest entries on the file system of a path, and reports whether there were any.
-func (t *Trash) evict(path string, count int) (found bool) {
-	device := deviceOf(path)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for range count {
-		var oldest *entry
-		for _, e := range t.entries {
-			if e.canMakeRoomOn(device) && (oldest == nil || e.deleted.Before(oldest.deleted)) {
-				oldest = e
-			}
-		}
-		if oldest == nil {
-			break
-		}
-		t.logger.Warn("the disk is short of space, so deleted data is erased early", "deletion", oldest.id, "disk", path)
-		if err := t.condemn(t.path(oldest), oldest.name()+evictedSuffix); err != nil {
-			t.logger.Error("cannot erase deleted data", "deletion", oldest.id, "error", err)
-			break
-		}
-		oldest.evicted, t.unreported, found = true, true, true
-	}
-	return found
+	oldest.evicted, t.unreported = true, true
+	return true
 }
 
 // sweep erases all debris, and reports whether there was any. In the background it does not wait
@@ -281,47 +171,4 @@ func erase(directory string, itself bool) error {
 		err = os.RemoveAll(directory)
 	}
 	return err
-}
-
-// disk identifies a file system, with a permanent directory on it.
-type disk struct {
-	device uint64
-	path   string
-}
-
-func (t *Trash) diskOf(e *entry) disk {
-	path := filepath.Dir(t.directory)
-	if target, err := os.Readlink(filepath.Join(t.path(e), "0")); err == nil {
-		path = filepath.Dir(target)
-	}
-	return disk{deviceOf(path), path}
-}
-
-// deviceOf is zero if the path does not exist.
-func deviceOf(path string) uint64 {
-	var stat unix.Stat_t
-	_ = unix.Stat(path, &stat)
-	return uint64(stat.Dev)
-}
-
-// space describes a file system's usage. The inode counts are zero if inodes are unlimited.
-type space struct{ size, free, inodes, freeInodes int64 }
-
-func spaceOf(path string) (space, error) {
-	var stat unix.Statfs_t
-	err := unix.Statfs(path, &stat)
-	unit := int64(stat.Bsize)
-	return space{int64(stat.Blocks) * unit, int64(stat.Bavail) * unit, int64(stat.Files), int64(stat.Ffree)}, err
-}
-
-// lacks reports whether writing bytes requires eviction.
-func (s space) lacks(bytes int64) bool {
-	return s.free-bytes < min(s.size/10, maxReserve) || s.freeInodes < s.inodes/100
-}
-
-func flush(path string) {
-	if directory, err := os.Open(path); err == nil {
-		_ = unix.Syncfs(int(directory.Fd())) // after an error, the free space is merely underestimated
-		directory.Close()
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -40,6 +41,7 @@ type Trash struct {
 	statfs    func(path string) (space, error)
 	wake      chan struct{} // for Run
 	sweeping  chan struct{} // held while files are erased
+	copies    atomic.Int32  // running calls of Spare
 
 	mu         sync.Mutex
 	entries    map[string]*entry // by id
@@ -53,9 +55,9 @@ type entry struct {
 	deleted, expires time.Time
 	evicted          bool
 	instance         string
-	image            string // the digest of the cached image that its disk only links to
-	disk             disk   // the file system of its data
-	holds            int    // calls that are filling or restoring it
+	image            string     // the digest of the cached image that its disk only links to
+	disk             fileSystem // holds its data
+	holds            int        // calls that are filling or restoring it
 }
 
 const (

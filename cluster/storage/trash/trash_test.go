@@ -148,25 +148,75 @@ func TestOldestDataMakesRoom(t *testing.T) {
 	}
 }
 
-func TestWriteIsRepeatedWithMoreRoom(t *testing.T) {
+func TestWriteIsRepeatedOnlyIfItWillFit(t *testing.T) {
 	b := newBench(t)
 	for _, text := range []string{"1", "2", "3", "4"} {
 		b.deleteVolume(text, time.Hour)
 	}
-	needs := func(most int) func() error {
-		return func() error {
-			if len(b.contents()) > most {
+	b.room = 5
+	write := func(size int64, unknown error) error {
+		return b.WithRoom(t.Context(), func() (int64, error) { return size, unknown }, func() error {
+			if size > b.room-int64(len(b.contents())) {
 				return cluster.ErrNoCapacity
 			}
 			return nil
+		})
+	}
+	if err := write(1<<40, nil); !errors.Is(err, cluster.ErrNoCapacity) {
+		t.Errorf("a hopeless write: %v", err)
+	}
+	if err := write(2, cluster.ErrUnavailable); !errors.Is(err, cluster.ErrUnavailable) {
+		t.Errorf("a write of unknown size: %v", err)
+	}
+	b.has("1", "2", "3", "4")
+	require.NoError(t, write(2, nil))
+	b.has("2", "3", "4")
+}
+
+func TestRunningCopyEvictsNothing(t *testing.T) {
+	b := newBench(t)
+	b.deleteVolume("1", time.Hour)
+	b.deleteVolume("2", time.Hour)
+	relieve := func(freeMiB int64) { // each deletion has 100 MiB
+		b.statfs = func(string) (space, error) {
+			return space{size: 100 << 30, free: (freeMiB + 100*int64(2-len(b.contents()))) << 20}, nil
+		}
+		b.Relieve(t.Context())
+	}
+	end := b.Spare()
+	relieve(500) // the copy has just aborted
+	b.has("1", "2")
+	relieve(200) // an instance is filling the disk
+	b.has("2")
+	end()
+	relieve(500)
+	b.has()
+}
+
+func TestNewVolumeEvictsOnlyIfItWillFit(t *testing.T) {
+	require.Command(t, "qemu-img")
+	for _, c := range []struct {
+		sourceMiB, evicted int
+		err                error
+	}{{5, 0, nil}, {14, 1, nil}, {20, 0, cluster.ErrNoCapacity}} {
+		directory, _ := require.Disk(t, 40<<20) // 4 MiB are reserved
+		volumes, err := local.Open(directory)
+		require.NoError(t, err)
+		defer volumes.Close()
+		bin, err := Open(volumes, nil)
+		require.NoError(t, err)
+		b := &bench{T: t, Trash: bin}
+		deleted, image := uuid.NewString(), storage.Image{Path: filepath.Join(directory, "data"), Format: cluster.FormatRaw}
+		b.write(filepath.Join(directory, deleted, "files"), strings.Repeat("x", 14<<20))
+		_, err = b.DiscardVolume(t.Context(), deleted, uuid.NewString(), time.Hour)
+		require.NoError(t, err)
+		b.write(directory, strings.Repeat("x", c.sourceMiB<<20))
+		require.NoError(t, os.Truncate(image.Path, 1<<30))
+		volume := storage.Volume{ID: uuid.NewString(), Content: cluster.ContentDisk, SizeMiB: 1024}
+		if err := b.CreateVolume(t.Context(), volumes, volume, storage.Origin{Image: &image}); !errors.Is(err, c.err) || len(b.Evicted()) != c.evicted {
+			t.Errorf("from %d MiB: got %v and %d evictions, want %v and %d", c.sourceMiB, err, len(b.Evicted()), c.err, c.evicted)
 		}
 	}
-	require.NoError(t, b.WithRoom(t.Context(), needs(3)))
-	b.has("2", "3", "4")
-	if err := b.WithRoom(t.Context(), needs(-1)); !errors.Is(err, cluster.ErrNoCapacity) {
-		t.Errorf("got %v", err)
-	}
-	b.has()
 }
 
 func TestInterruptedDiscardContinues(t *testing.T) {
@@ -228,7 +278,7 @@ func TestRandomHistories(t *testing.T) {
 				at := random.IntN(len(order))
 				require.NoError(t, b.Purge(order[at]))
 				order = slices.Delete(order, at, at+1)
-			case action == 3 && b.evict(b.root, 1):
+			case action == 3 && b.evict(b.root):
 				order = order[1:]
 			default:
 				b.restart()

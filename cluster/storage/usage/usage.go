@@ -23,6 +23,15 @@ const maxPath = 4000 // programs cannot open a longer one
 // when the file system that holds its disks is full.
 func Reserve(size int64) int64 { return min(size/10, 512<<20) }
 
+// InodeReserve is like [Reserve], but for inodes.
+func InodeReserve(inodes int64) int64 { return inodes / 200 }
+
+// Allocated estimates the disk space of a directory tree. Unreadable files do not count.
+func Allocated(directory string) int64 {
+	tree, _ := Measure(directory)
+	return tree.Allocated
+}
+
 // Tree is what a directory tree holds.
 type Tree struct {
 	Bytes     int64 // of regular files, once for each name, as restic counts
