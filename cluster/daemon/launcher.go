@@ -132,6 +132,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if err := tasks.FinishRestores(); err != nil { // the controller repeats them, and starts nothing before
 		n.logger.Warn("cannot complete a restore", "error", err)
 	}
+	tasks.RemoveLeftovers() // in the background, because a VM may be paused until the drivers run
 	service, err := launcher.New(launcher.Config{
 		Trash:    n.trash,
 		Worker:   tasks,

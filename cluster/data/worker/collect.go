@@ -46,6 +46,41 @@ func (j job) collect(ctx context.Context, request task.Collect) (task.Result, er
 	return task.Result{Stock: stock}, err
 }
 
+// RemoveLeftovers removes the unfinished copies of a killed launcher in the background, and closes
+// done afterwards. Meanwhile the trash does not evict because of the space that they occupy.
+func (w *Worker) RemoveLeftovers() (done <-chan struct{}) {
+	end, removed := w.config.Trash.Spare(), make(chan struct{})
+	area, ids, err := w.list(restoresArea)
+	go func() {
+		defer close(removed)
+		defer end()
+		err = errors.Join(err, w.config.Volumes.RemoveLeftovers())
+		for _, id := range ids {
+			err = errors.Join(err, w.removeUncommitted(area, id))
+		}
+		if err != nil {
+			w.config.Logger.Warn("cannot remove the leftovers of a killed launcher", "error", err)
+		}
+	}()
+	return removed
+}
+
+// removeUncommitted removes the staged parts of a restore that has no journal, because its retry
+// starts over. It leaves a restore with images in Ceph to its retry, or to a Collect task.
+func (w *Worker) removeUncommitted(area, id string) error {
+	unlock, err := w.lock(context.Background(), id)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	for _, name := range []string{journalFile, cephFile} {
+		if _, err := os.Lstat(filepath.Join(area, id, name)); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return w.erase(filepath.Join(area, id))
+}
+
 // list returns the directory of an area, and its entries that are ids.
 func (w *Worker) list(area string) (directory string, ids []string, err error) {
 	directory = w.config.Volumes.AreaPath(area)

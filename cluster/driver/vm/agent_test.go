@@ -173,10 +173,12 @@ func TestKilledWhileCopying(t *testing.T) {
 	if strike("pause", time.Hour); !guest.frozen.Load() {
 		t.Fatal("the guest is not frozen")
 	}
+	c.trial.Lock() // the guest must not wait for the test of KVM
 	c.attended(t)
 	for deadline := time.Now().Add(drivertest.Patience); machine.copyStage() != untouched && time.Now().Before(deadline); {
 		time.Sleep(20 * time.Millisecond)
 	}
+	c.trial.Unlock()
 	clean()
 	c.advances(t, last)
 }

@@ -107,14 +107,16 @@ func (d *Driver) Kind() cluster.Kind { return cluster.KindVM }
 // the running machines until ctx ends. Without Run, nobody notices a frozen QEMU or a guest that a
 // full disk halted.
 func (d *Driver) Run(ctx context.Context) error {
-	if Emulated() { // the trial would take a processor from the starting daemons for ten seconds
+	var monitoring sync.WaitGroup
+	defer monitoring.Wait()
+	monitoring.Go(func() { d.attend(ctx) }) // first, because a killed launcher may have left a guest paused
+	if Emulated() {                         // the trial would take a processor from the starting daemons for ten seconds
 		d.Logger.Info("KVM is tested when the first virtual machine starts")
 	} else if chosen, err := d.choose(ctx); err != nil {
 		d.Logger.Warn("virtual machines cannot run", "error", err)
 	} else {
 		d.Logger.Info("virtual machines can run", "accelerator", chosen.Kind, "reason", chosen.Reason)
 	}
-	d.attend(ctx)
 	return nil
 }
 

@@ -115,6 +115,7 @@ func examine(t *testing.T, directory, source string) (copies int) {
 		t.Fatal(err)
 	}
 	defer d.Close()
+	require.NoError(t, d.RemoveLeftovers())
 	ids, err := d.List(t.Context())
 	if err != nil {
 		t.Fatal(err)

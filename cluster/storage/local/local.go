@@ -7,6 +7,7 @@ package local
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -36,13 +37,14 @@ const (
 type Driver struct {
 	directory string
 	lock      *os.File // on the directory, as long as the driver is open
+	leftovers []string // for RemoveLeftovers
 }
 
 var _ storage.Driver = (*Driver)(nil)
 
-// Open returns the volumes in a directory, which it makes if necessary, and removes what a crash
-// left. If another driver has the directory open, the error is cluster.ErrConflict, and unfinished
-// volumes are left to that driver.
+// Open returns the volumes in a directory, which it creates if necessary. It only renames the
+// leftovers of a crash; call [Driver.RemoveLeftovers] to free their space. If another driver has
+// the directory open, the error is cluster.ErrConflict, and nothing is changed.
 func Open(directory string) (*Driver, error) {
 	if err := os.MkdirAll(directory, 0o711); err != nil { // QEMU is not root, but knows the names
 		return nil, fmt.Errorf("make the directory of volumes: %w", err)
@@ -51,10 +53,11 @@ func Open(directory string) (*Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := removeUnfinished(directory); err != nil {
+	d := &Driver{directory: directory, lock: lock}
+	if err := d.findLeftovers(); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	return &Driver{directory, lock}, nil
+	return d, nil
 }
 
 // Close lets others open the directory. No call may be in progress. The volumes stay.
@@ -86,20 +89,34 @@ func lockDirectory(name string) (*os.File, error) {
 	return directory, nil
 }
 
-// removeUnfinished removes volumes that a crash interrupted while they were being made or deleted.
-func removeUnfinished(directory string) error {
-	entries, err := os.ReadDir(directory)
+// findLeftovers finds the volumes whose creation or deletion a crash has interrupted. It gives them
+// unique names, because a retry would reuse the old ones.
+func (d *Driver) findLeftovers() error {
+	entries, err := os.ReadDir(d.directory)
 	if err != nil {
 		return fmt.Errorf("read the directory of volumes: %w", err)
 	}
 	for _, entry := range entries {
-		if strings.HasPrefix(entry.Name(), newPrefix) || strings.HasPrefix(entry.Name(), gonePrefix) {
-			if err := os.RemoveAll(filepath.Join(directory, entry.Name())); err != nil {
-				return fmt.Errorf("remove an unfinished volume: %w", err)
-			}
+		if !strings.HasPrefix(entry.Name(), newPrefix) && !strings.HasPrefix(entry.Name(), gonePrefix) {
+			continue
+		}
+		from, to := filepath.Join(d.directory, entry.Name()), filepath.Join(d.directory, gonePrefix+rand.Text())
+		if os.Rename(from, to) == nil {
+			d.leftovers = append(d.leftovers, to)
+		} else if err := os.RemoveAll(from); err != nil { // a full disk may refuse even a rename
+			return fmt.Errorf("remove an unfinished volume: %w", err)
 		}
 	}
 	return nil
+}
+
+// RemoveLeftovers removes the leftovers that Open has found. That can take minutes, so it may run
+// concurrently with all other methods, including Close.
+func (d *Driver) RemoveLeftovers() (err error) {
+	for _, directory := range d.leftovers {
+		err = errors.Join(err, os.RemoveAll(directory))
+	}
+	return cluster.Wrap(err, "remove an unfinished volume")
 }
 
 // Create implements storage.Driver.

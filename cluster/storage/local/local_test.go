@@ -199,20 +199,22 @@ func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 	}
 }
 
-func TestOpenRemovesUnfinishedVolumes(t *testing.T) {
-	directory := t.TempDir()
-	for _, name := range []string{newPrefix + uuid.NewString(), gonePrefix + uuid.NewString()} {
-		if err := os.MkdirAll(filepath.Join(directory, name, "files"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+// Open must return quickly, because a VM may be paused until the launcher has started.
+func TestLeftoversAreRemovedAfterOpen(t *testing.T) {
+	directory, id := t.TempDir(), uuid.NewString()
+	for _, name := range []string{newPrefix + id, gonePrefix + uuid.NewString()} {
+		require.NoError(t, os.MkdirAll(filepath.Join(directory, name, "files", "old"), 0o700))
 	}
 	d, err := Open(directory)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer d.Close()
-	if left, err := os.ReadDir(directory); err != nil || len(left) != 0 {
-		t.Errorf("left %v, %v", left, err)
+	require.NoError(t, d.Create(t.Context(), storage.Volume{ID: id, Content: cluster.ContentFiles}, storage.Origin{}))
+	if old, _ := filepath.Glob(directory + "/" + gonePrefix + "*/files/old"); len(old) != 2 {
+		t.Errorf("the leftovers are %v, want both", old)
+	}
+	require.NoError(t, d.RemoveLeftovers())
+	if left, _ := filepath.Glob(directory + "/*/*"); len(left) != 1 || left[0] != filepath.Join(directory, id, "files") {
+		t.Errorf("left %v, want only the new volume", left)
 	}
 }
 

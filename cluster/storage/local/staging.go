@@ -34,7 +34,7 @@ func (d *Driver) Area(name string) (string, error) {
 func (d *Driver) AreaPath(name string) string { return filepath.Join(d.directory, "."+name) }
 
 // Stage returns a new, empty directory beside the volumes. The caller removes or renames it; after
-// a crash, Open removes it.
+// a crash, it is a leftover.
 func (d *Driver) Stage() (string, error) {
 	staged, err := os.MkdirTemp(d.directory, newPrefix)
 	if err == nil {
