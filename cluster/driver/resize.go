@@ -22,7 +22,8 @@ type VolumeGrower interface {
 	GrowVolume(ctx context.Context, id, volume string, mib int64) (bool, error)
 }
 
-// CheckMemory refuses to lower a memory limit below an instance's usage. Amounts are in bytes.
+// CheckMemory refuses to lower a memory limit below an instance's usage: cgroup v2 would accept the
+// limit, and kill the instance. Amounts are in bytes.
 func CheckMemory(used, limit int64, to cluster.Requirements) error {
 	if wanted := MemoryLimit(to); wanted < limit && wanted < used {
 		return fmt.Errorf("%w: it uses %d MiB of memory, which is more than %d MiB; ask for more, or stop it first",

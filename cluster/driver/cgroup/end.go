@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Kill kills the processes of a group and waits until all are gone. A missing group counts as
@@ -45,11 +46,24 @@ func Remove(ctx context.Context, root, name string) error {
 		return err
 	}
 	for _, directory := range directories(root, name) {
+		awaitEmpty(ctx, directory)
 		if err := os.Remove(directory); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%w: remove the control group: %w", cluster.ErrUnavailable, err)
 		}
 	}
 	return nil
+}
+
+// exitWait is how long awaitEmpty waits.
+const exitWait = 10 * time.Second
+
+// awaitEmpty waits until a cgroup v2 group can be removed. cgroup.procs omits a process once all
+// its threads have begun to exit, but the last one may still be freeing the process's memory.
+func awaitEmpty(ctx context.Context, directory string) {
+	ctx, cancel := context.WithTimeout(ctx, exitWait)
+	defer cancel()
+	for key(filepath.Join(directory, "cgroup.events"), "populated") == 1 && wait.Sleep(ctx, 2*time.Millisecond) == nil {
+	}
 }
 
 // Signal sends a signal to every process of a group.

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,65 +20,109 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// echoing starts cat in a new group. echo returns when cat has answered.
-func echoing(t *testing.T) (group string, echo func()) {
+// inEachVersion runs a test in a new group of each cgroup version that the machine has mounted.
+func inEachVersion(t *testing.T, test func(t *testing.T, root, group, directory string)) {
 	require.Root(t)
-	group = "ciao-test-" + rand.Text()
-	directory := filepath.Join(Root, "freezer", group)
-	if _, err := os.Stat(filepath.Join(Root, "cgroup.controllers")); err == nil {
-		directory = filepath.Join(Root, group)
+	for name, h := range map[string]struct{ root, below, file string }{
+		"v1":        {Root, "freezer", "tasks"},
+		"v2":        {Root, "", "cgroup.controllers"},
+		"hybrid v2": {Root + "/unified", "", "cgroup.controllers"},
+	} {
+		if _, err := os.Stat(filepath.Join(h.root, h.below, h.file)); err != nil {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			group := "ciao-test-" + rand.Text()
+			directory := filepath.Join(h.root, h.below, group)
+			require.NoError(t, os.Mkdir(directory, 0o755))
+			t.Cleanup(func() { require.NoError(t, Remove(context.Background(), h.root, group)) })
+			test(t, h.root, group, directory)
+		})
 	}
-	require.NoError(t, os.Mkdir(directory, 0o755))
+}
+
+// echoing starts cat in a group. echo returns when cat has answered.
+func echoing(t *testing.T, root, group, directory string) (echo func()) {
 	cat := exec.Command("cat")
 	input, _ := cat.StdinPipe()
 	output, _ := cat.StdoutPipe()
 	require.NoError(t, cat.Start())
-	t.Cleanup(func() {
-		require.NoError(t, errors.Join(Thaw(Root, group), input.Close(), cat.Wait(), Remove(context.Background(), Root, group)))
-	})
+	t.Cleanup(func() { require.NoError(t, errors.Join(Thaw(root, group), input.Close(), cat.Wait())) })
 	require.NoError(t, os.WriteFile(filepath.Join(directory, "cgroup.procs"), []byte(strconv.Itoa(cat.Process.Pid)), 0))
-	return group, func() {
+	return func() {
 		fmt.Fprint(input, "x")
 		_, err := io.ReadFull(output, make([]byte, 1))
 		require.NoError(t, err)
 	}
 }
 
+// helper runs the current test in a new process, and returns the first line that it prints.
+func helper(t *testing.T, variable string) (process *exec.Cmd, line string) {
+	name, _, _ := strings.Cut(t.Name(), "/")
+	process = exec.Command(os.Args[0], "-test.run=^"+name+"$")
+	process.Env = append(os.Environ(), variable)
+	process.StdinPipe()
+	output, _ := process.StdoutPipe()
+	require.NoError(t, process.Start())
+	line, _ = bufio.NewReader(output).ReadString('\n')
+	return process, line
+}
+
 func TestWatchdogThawsAfterAKill(t *testing.T) {
 	const variable = "CIAO_TEST_FREEZE"
-	if group := os.Getenv(variable); group != "" {
+	if root, group, set := strings.Cut(os.Getenv(variable), " "); set {
 		var f Freezer
-		fmt.Println(f.Freeze(t.Context(), "key", Root, group))
+		fmt.Println(f.Freeze(t.Context(), "key", root, group))
 		io.Copy(io.Discard, os.Stdin)
 		f.Thaw("key")
 		return
 	}
-	group, echo := echoing(t)
-	launcher := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	launcher.Env = append(os.Environ(), variable+"="+group)
-	launcher.StdinPipe()
-	output, _ := launcher.StdoutPipe()
-	require.NoError(t, launcher.Start())
-	line, _ := bufio.NewReader(output).ReadString('\n')
-	control, _ := freezerOf(Root, []string{group})
-	if state, _ := os.ReadFile(control.file); line != "<nil>\n" || string(state) != control.frozen+"\n" {
-		t.Errorf("the freeze returned %q, and the state is %q", line, state)
-	}
-	require.NoError(t, launcher.Process.Kill())
-	launcher.Wait()
-	echo()
+	inEachVersion(t, func(t *testing.T, root, group, directory string) {
+		echo := echoing(t, root, group, directory)
+		launcher, line := helper(t, variable+"="+root+" "+group)
+		control, _ := freezerOf(root, []string{group})
+		if state, _ := os.ReadFile(control.file); line != "<nil>\n" || string(state) != control.frozen+"\n" {
+			t.Errorf("the freeze returned %q, and the state is %q", line, state)
+		}
+		require.NoError(t, launcher.Process.Kill())
+		launcher.Wait()
+		echo()
+	})
 }
 
 func TestWatchdogThawsAfterTheDeadline(t *testing.T) {
-	group, echo := echoing(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	var f Freezer
-	if err := f.Freeze(ctx, "key", Root, group); err != nil && ctx.Err() == nil {
-		t.Fatal(err)
+	inEachVersion(t, func(t *testing.T, root, group, directory string) {
+		echo := echoing(t, root, group, directory)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		var f Freezer
+		if err := f.Freeze(ctx, "key", root, group); err != nil && ctx.Err() == nil {
+			t.Fatal(err)
+		}
+		echo()
+		if frozen, err := f.Thaw("key"); frozen && !errors.Is(err, cluster.ErrConflict) {
+			t.Errorf("the early end is not reported: %v", err)
+		}
+	})
+}
+
+// A process with several threads and much memory, such as restic or QEMU, exits slowly.
+func TestRemoveWaitsForAFrozenProcessToExit(t *testing.T) {
+	const variable = "CIAO_TEST_EXIT"
+	if os.Getenv(variable) != "" {
+		_, err := syscall.Mmap(-1, 0, 128<<20, syscall.PROT_WRITE, syscall.MAP_PRIVATE|syscall.MAP_ANON|syscall.MAP_POPULATE)
+		fmt.Println(err)
+		io.Copy(io.Discard, os.Stdin)
+		return
 	}
-	echo()
-	if frozen, err := f.Thaw("key"); frozen && !errors.Is(err, cluster.ErrConflict) {
-		t.Errorf("the early end is not reported: %v", err)
-	}
+	inEachVersion(t, func(t *testing.T, root, group, directory string) {
+		process, _ := helper(t, variable+"=1")
+		defer process.Wait()
+		defer process.Process.Kill()
+		require.NoError(t, os.WriteFile(filepath.Join(directory, "cgroup.procs"), []byte(strconv.Itoa(process.Process.Pid)), 0))
+		var f Freezer
+		require.NoError(t, f.Freeze(t.Context(), "key", root, group))
+		defer f.Thaw("key")
+		require.NoError(t, Remove(t.Context(), root, group))
+	})
 }

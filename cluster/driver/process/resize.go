@@ -37,7 +37,10 @@ func (d *Driver) Resize(ctx context.Context, id string, to cluster.Requirements)
 
 // limit changes the limits of a running process.
 func (d *Driver) limit(ctx context.Context, c carrier, from, to cluster.Requirements) error {
-	used, _ := cgroup.Read(cgroup.Root, d.Group(c.ID))
+	used, known := cgroup.Read(cgroup.Root, d.Group(c.ID))
+	if !known && driver.MemoryLimit(to) < driver.MemoryLimit(from) {
+		return fmt.Errorf("%w: cannot read the process's memory usage", cluster.ErrUnavailable)
+	}
 	if err := driver.CheckMemory(used.Memory, driver.MemoryLimit(from), to); err != nil {
 		return err
 	}
