@@ -9,6 +9,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
+var snapshotTest = perKind("Snapshot", snapshot, "A snapshot of %s is taken while it runs, and can be rolled back to.",
+	"Takes a snapshot between two writes, and rolls back. Then creates an instance from the snapshot that the rollback has kept.",
+	"The snapshot restarts nothing. The instance keeps its address and has the first write, and the new one has the second.")
+
 func snapshot(ctx context.Context, t *bat.T) {
 	db := newStore(ctx, t, "monday")
 	db.ciao(ctx, "create", "snapshot", "first", "--instance", "db", "--wait")
@@ -36,6 +40,10 @@ func (s store) rollBack(ctx context.Context, to, word string) {
 	}
 	now.has(ctx, word, "after the rollback")
 }
+
+var backupTest = perKind("Backup", backup, "A backup of %s outlives its original.",
+	"Backs up to a directory between two writes, and rolls back. Then purges the instance and its volume, and creates them from the backup.",
+	"Both times the instance has the first write.")
 
 func backup(ctx context.Context, t *bat.T) {
 	directory, err := t.BackupDirectory()
@@ -67,6 +75,10 @@ func (s store) backUp(ctx context.Context, directory string) api.Backup {
 	}
 	return all[0]
 }
+
+var undeleteTest = perKind("Undelete", undelete, "The deletion of %s can be undone.",
+	"Deletes an instance and its volume, and undeletes them. Then deletes both with --purge.",
+	"The quota is free at once, and the data comes back. Purged data is not found.")
 
 func undelete(ctx context.Context, t *bat.T) {
 	db := newStore(ctx, t, "precious")

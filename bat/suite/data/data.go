@@ -2,6 +2,8 @@
 package data
 
 import (
+	"context"
+	"fmt"
 	"time"
 
 	"github.com/ciaocloud/ciao/bat"
@@ -24,8 +26,8 @@ var kinds = []struct {
 func Suite() bat.Suite {
 	suite := bat.Suite{Name: "data", Summary: "snapshots, backups, undeleting and resizing"}
 	for _, kind := range kinds {
-		for _, test := range testsOf(kind.data) {
-			test.Name, test.Kind, test.Timeout = test.Name+kind.title, kind.Kind, testTime
+		for _, test := range []bat.Test{snapshotTest, backupTest, undeleteTest, resizeTest} {
+			test.Name, test.Summary, test.Kind = test.Name+kind.title, fmt.Sprintf(test.Summary, kind.data), kind.Kind
 			suite.Tests = append(suite.Tests, test)
 		}
 	}
@@ -40,35 +42,7 @@ func Suite() bat.Suite {
 	return suite
 }
 
-func testsOf(data string) []bat.Test {
-	return []bat.Test{
-		{
-			Name:        "Snapshot",
-			Summary:     "A snapshot of " + data + " is taken while it runs, and can be rolled back to.",
-			Description: "Takes a snapshot between two writes, and rolls back. Then creates an instance from the snapshot that the rollback has kept.",
-			Expected:    "The snapshot restarts nothing. The instance keeps its address and has the first write, and the new one has the second.",
-			Run:         snapshot,
-		},
-		{
-			Name:        "Backup",
-			Summary:     "A backup of " + data + " outlives its original.",
-			Description: "Backs up to a directory between two writes, and rolls back. Then purges the instance and its volume, and creates them from the backup.",
-			Expected:    "Both times the instance has the first write.",
-			Run:         backup,
-		},
-		{
-			Name:        "Undelete",
-			Summary:     "The deletion of " + data + " can be undone.",
-			Description: "Deletes an instance and its volume, and undeletes them. Then deletes both with --purge.",
-			Expected:    "The quota is free at once, and the data comes back. Purged data is not found.",
-			Run:         undelete,
-		},
-		{
-			Name:        "Resize",
-			Summary:     "Memory and " + data + " grow, and keep their data.",
-			Description: "Grows the volume, a VM's root disk and the memory of a running instance, and tries to shrink the volume.",
-			Expected:    "The instance sees the new sizes, and only a VM's memory needs a restart. The quota counts them. Shrinking is refused.",
-			Run:         resize,
-		},
-	}
+// perKind describes a test that runs once for each kind. The %s in its summary is the kind's data.
+func perKind(name string, run func(context.Context, *bat.T), summary, description, expected string) bat.Test {
+	return bat.Test{Name: name, Summary: summary, Description: description, Expected: expected, Timeout: testTime, Run: run}
 }

@@ -15,6 +15,10 @@ const (
 	grownMemoryMiB = 192
 )
 
+var resizeTest = perKind("Resize", resize, "Memory and %s grow, and keep their data.",
+	"Grows the volume, a VM's root disk and the memory of a running instance, and tries to shrink the volume.",
+	"The instance sees the new sizes, and only a VM's memory needs a restart. The quota counts them. Shrinking is refused.")
+
 func resize(ctx context.Context, t *bat.T) {
 	db := newStore(ctx, t, "kept")
 	before := db.tenant.Usage(ctx)[api.QuotaDiskMiB]
