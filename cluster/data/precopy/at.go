@@ -12,7 +12,7 @@ import (
 
 func fd(file *os.File) int { return int(file.Fd()) }
 
-// procPath is a path of an open file, for calls that take no descriptor.
+// procPath returns a path to an open file, for calls that take no descriptor.
 func procPath(descriptor int) string { return "/proc/self/fd/" + strconv.Itoa(descriptor) }
 
 func openAt(directory int, name string, flags int) (*os.File, error) {
@@ -27,7 +27,7 @@ func openDirectory(parent int, name string) (*os.File, error) {
 	return openAt(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_NOATIME)
 }
 
-// makeDirectory opens a directory, and first creates it if the name is free or something else.
+// makeDirectory opens a directory. It creates a missing one, replacing any other file of that name.
 func makeDirectory(parent int, name string) (directory *os.File, made bool, err error) {
 	if directory, err = openDirectory(parent, name); !errors.Is(changed(err), errChanged) {
 		return directory, false, err
@@ -47,7 +47,7 @@ func statAt(directory int, name string) (*unix.Stat_t, error) {
 	return &info, unix.Fstatat(directory, name, &info, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-// remove removes a name of the target with all that is below it, if it exists.
+// remove recursively removes an entry of the copy, if it exists.
 func remove(directory int, name string) error {
 	switch err := unix.Unlinkat(directory, name, 0); {
 	case errors.Is(err, unix.EISDIR):

@@ -12,10 +12,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// chunk is how much is copied between two looks at the context and the free space.
+// chunk is how much is copied between checks of the context and the free space.
 const chunk = 8 << 20
 
-// content copies a regular file to a free name. It shares the blocks where the file system can.
+// content copies a regular file to a new name. It uses a reflink if the file system supports that.
 func (p *pass) content(handle, target int, name string, size int64) error {
 	from, err := openAt(unix.AT_FDCWD, procPath(handle), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK)
 	if errors.Is(err, unix.EWOULDBLOCK) {
@@ -39,9 +39,9 @@ func (p *pass) content(handle, target int, name string, size int64) error {
 }
 
 func (p *pass) blocks(from, to *os.File, size int64) error {
-	// Writing through mmap changes the ctime only at the first write to a clean page. So the pages
-	// are cleaned between the look at the ctime and the copy. fdatasync would also flush the disk's
-	// cache.
+	// Writing through mmap changes the ctime only at the first write to a clean page. So dirty
+	// pages are written back after the ctime is read and before the data is copied. fdatasync would
+	// also flush the disk's cache.
 	if p.mode == Early {
 		if err := unix.SyncFileRange(fd(from), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
 			return err
@@ -75,8 +75,8 @@ func (p *pass) blocks(from, to *os.File, size int64) error {
 	return to.Truncate(size)
 }
 
-// nextData finds the next range that is not a hole. On ext4 that also waits for a write in
-// progress, whose ctime may be long past.
+// nextData finds the next range that is not a hole. On ext4 it also waits for a write in progress,
+// which may have set the ctime long ago.
 func nextData(file *os.File, at int64) (start, end int64, err error) {
 	if start, err = file.Seek(at, unix.SEEK_DATA); err == nil {
 		end, err = file.Seek(start, unix.SEEK_HOLE)

@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	// stampName is the attribute of a copy that has the version of its original. Programs without
-	// CAP_SYS_ADMIN do not see it, such as restic in its sandbox.
+	// stampName is the extended attribute in which a copy records the version of its source.
+	// Programs without CAP_SYS_ADMIN, such as restic in its sandbox, cannot see it.
 	stampName    = "trusted.ciao.version"
 	selinuxLabel = "security.selinux"
 	maxAttribute = 64 << 10 // of a value, and of the list of names (xattr(7))
 )
 
-// version identifies a file as it is now.
+// version identifies the current state of a file.
 func version(info *unix.Stat_t) string {
 	return fmt.Sprintf("%x.%x.%x.%x", info.Dev, info.Ino, info.Ctim.Nano(), info.Size)
 }
 
-// stampOf returns the version that a name is a copy of; empty if that is unknown.
+// stampOf returns the source version that a copy has recorded, or "" if there is none.
 func stampOf(directory int, name string) string {
 	var value [80]byte
 	size, err := unix.Lgetxattr(procPath(directory)+"/"+name, stampName, value[:])
@@ -37,8 +37,8 @@ func stamp(directory int, name string, original *unix.Stat_t) {
 	_ = unix.Lsetxattr(procPath(directory)+"/"+name, stampName, []byte(version(original)), 0)
 }
 
-// metadata gives a name what an open file has. The owner comes first, because a change of it drops
-// capabilities and the set-id bits.
+// metadata copies an open file's owner, attributes, mode and times. It sets the owner first,
+// because chown clears capabilities and the set-id bits.
 func (p *pass) metadata(handle, target int, name string, info *unix.Stat_t) error {
 	err := unix.Fchownat(target, name, int(info.Uid), int(info.Gid), unix.AT_SYMLINK_NOFOLLOW)
 	if err == nil {
@@ -54,8 +54,8 @@ func (p *pass) metadata(handle, target int, name string, info *unix.Stat_t) erro
 }
 
 // attributes copies extended attributes, which include ACLs. It removes others, such as an ACL that
-// the copy has inherited. from is the link to a descriptor, which leads to the file itself even if
-// that is a symbolic link.
+// the copy has inherited. from is a procPath, which resolves to the file itself even if that is a
+// symbolic link.
 func (p *pass) attributes(from, to string) error {
 	wanted, err := p.list(unix.Listxattr, from)
 	if err != nil {

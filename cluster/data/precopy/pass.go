@@ -19,7 +19,7 @@ import (
 const maxDepth = 1000
 
 // errChanged means that the source has changed between two system calls.
-var errChanged = fmt.Errorf("%w: it changed during the pause, so something outside its instances writes to it, such as `ciao cp`; try again", cluster.ErrConflict)
+var errChanged = fmt.Errorf("%w: it changed during the pause, so something other than its instances, such as `ciao cp`, is writing to it; try again", cluster.ErrConflict)
 
 // pass is one walk over the source.
 type pass struct {
@@ -28,7 +28,7 @@ type pass struct {
 	mode   Mode
 	nonce  string
 	buffer []byte   // for extended attributes
-	names  []string // the path of the present entry; it stays after an error
+	names  []string // the path of the current entry; kept after an error
 	result Result
 }
 
@@ -40,7 +40,7 @@ func (p *pass) directory(source, target *os.File) error {
 	if err != nil {
 		return changed(err)
 	}
-	// If the directory is unchanged, its copy has no surplus names. Its files may still differ.
+	// If the directory is unchanged, its copy has no extra entries. Its files may still differ.
 	known, settled := stampOf(fd(target), ".") == version(before), p.isSettled(before)
 	if !known {
 		_ = unix.Fremovexattr(fd(target), stampName) // it may have none
@@ -75,12 +75,12 @@ func (p *pass) directory(source, target *os.File) error {
 		return err
 	}
 	if p.mode == Early && settled {
-		stamp(fd(target), ".", before) // a later change has given the source another ctime
+		stamp(fd(target), ".", before) // any later change gives the source a different ctime
 	}
 	return nil
 }
 
-// prune removes the names that the source does not have. It comes before the copying, to make room.
+// prune removes the entries that the source no longer has. It runs before copying, to free space.
 func prune(source, target *os.File) error {
 	return eachName(target, func(name string) error {
 		_, err := statAt(fd(source), name)
@@ -148,13 +148,13 @@ func (p *pass) subdirectory(source, target int, name string) (wrote bool, err er
 	return made, p.directory(from, to)
 }
 
-// file copies a regular file, a symbolic link or a named pipe to a free name.
+// file copies a regular file, a symbolic link or a named pipe to a new name.
 func (p *pass) file(source, target int, name string, info *unix.Stat_t) error {
 	if err := p.options.Room(0); err != nil {
 		return err
 	}
 	p.result.Copied += fileWork
-	// A copy without a stamp is good only for this pass.
+	// A copy without a stamp is valid only during this pass.
 	lasting := filepath.Join(p.target+linksSuffix, version(info))
 	passing := lasting + "-" + p.nonce
 	if info.Nlink > 1 {
@@ -164,7 +164,7 @@ func (p *pass) file(source, target int, name string, info *unix.Stat_t) error {
 			}
 		}
 	}
-	// O_PATH opens no device and no pipe, which the name may be by now.
+	// The file may have been replaced by a device or a pipe, which O_PATH does not open.
 	handle, err := unix.Openat(source, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return changed(err)
@@ -214,7 +214,7 @@ func (p *pass) create(handle, target int, name string, info *unix.Stat_t) error 
 	return p.content(handle, target, name, info.Size)
 }
 
-// changed recognizes the errors of a name that was removed or replaced.
+// changed converts the errors for a removed or replaced entry to errChanged.
 func changed(err error) error {
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
 		return errChanged

@@ -2,9 +2,9 @@
 // a last one while they are frozen, which copies only what has changed (docs/adr/0073).
 //
 // The source belongs to a tenant, who may change it at any time. Every name is opened relative to
-// its directory's descriptor and no symbolic link is followed, so nothing leads out of the source.
-// Memory does not grow with the number of files: each copy records in an extended attribute which
-// version of which file it is. Start reading at [Copy].
+// its directory's descriptor and no symbolic link is followed, so a pass cannot escape from the
+// source. Memory does not grow with the number of files: each copy records in an extended attribute
+// the identity and version of its source. Start reading at [Copy].
 package precopy
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// Mode says what the source's writers do during a pass.
+// Mode is the state of the source's writers during a pass.
 type Mode int
 
 // Modes of a pass.
@@ -34,12 +34,13 @@ const (
 	Early Mode = iota
 	// Frozen completes the copy while nobody writes. It fails if it notices a change.
 	Frozen
-	// Live completes the copy while the writers run, so each file is of another instant.
+	// Live completes the copy while the writers run, so each file is from a different point in
+	// time.
 	Live
 )
 
-// settle is how long a file must have stayed unchanged before its ctime proves anything, because
-// two changes within a tick of the file system's clock get the same one.
+// settle is how long a file must have stayed unchanged before its ctime can be trusted, because two
+// changes within one tick of the file system's clock get the same ctime.
 const settle = 1100 * time.Millisecond
 
 // Options configure a copy. All may be nil.
@@ -50,16 +51,16 @@ type Options struct {
 	Report func(bytes int64)
 }
 
-// Result is what a pass has found. Work is in bytes, with a fixed amount added for each file.
+// Result holds the statistics of a pass. Work is in bytes, with a fixed amount added for each file.
 type Result struct {
 	Bytes    int64  // sum of the sizes of all files
 	Copied   int64  // work that was done
-	Deferred int64  // work that an early pass has left, because its files were changing
+	Deferred int64  // work that an early pass skipped, because its files were changing
 	Skipped  int    // number of sockets and devices
 	Example  string // path of one of those
 }
 
-// Add returns the result of passes over two directories.
+// Add returns the combined result of passes over two directories.
 func (r Result) Add(other Result) Result {
 	r.Bytes, r.Copied, r.Deferred = r.Bytes+other.Bytes, r.Copied+other.Copied, r.Deferred+other.Deferred
 	return r
@@ -71,7 +72,8 @@ const (
 	smallWork = 16 << 20 // not worth another pass
 )
 
-// Next says whether another early pass would shorten the last one, and how long to wait before it.
+// Next reports whether another early pass would shorten the last one, and how long to wait before
+// it.
 func Next(passes []Result) (again bool, after time.Duration) {
 	if len(passes) == 0 {
 		return true, 0
@@ -86,14 +88,14 @@ func Next(passes []Result) (again bool, after time.Duration) {
 	return true, 0
 }
 
-// Names beside a target.
+// Suffixes of a target's auxiliary files.
 const (
 	linksSuffix     = ".links"     // a hard link to each copy whose original has several names
 	unflushedSuffix = ".unflushed" // exists from Open to Flush
 )
 
-// Copy is a copy in progress. It is whole after a Frozen or Live pass and Flush. It keeps owners,
-// modes, times, extended attributes, ACLs, holes, named pipes, and symbolic and hard links.
+// Copy is a copy in progress. It is complete after a Frozen or Live pass and Flush. It keeps
+// owners, modes, times, extended attributes, ACLs, holes, named pipes, and symbolic and hard links.
 type Copy struct {
 	source, target string
 	options        Options
@@ -105,7 +107,7 @@ type Copy struct {
 // the target is an earlier copy that was flushed, it is updated; anything else there is replaced.
 func Open(source, target string, options Options) (*Copy, error) {
 	marker := target + unflushedSuffix
-	// After a loss of power, a file may have its attribute but not its content.
+	// After a power failure, a file may have its stamp but not its content.
 	if _, err := os.Lstat(marker); !errors.Is(err, fs.ErrNotExist) {
 		if err := errors.Join(os.RemoveAll(target), Forget(target)); err != nil {
 			return nil, err
@@ -157,7 +159,7 @@ func (c *Copy) Pass(ctx context.Context, mode Mode) (Result, error) {
 
 var errGone = fmt.Errorf("%w: the data was deleted or replaced during the copy", cluster.ErrConflict)
 
-// CheckPresent checks that a directory that was read is still in its place. A deletion renames it
+// CheckPresent checks that a directory that was read is still at its path. A deletion renames it
 // before it removes the files, so the reader may have missed some.
 func CheckPresent(directory string, read fs.FileInfo) error {
 	if now, err := os.Lstat(directory); err != nil || !os.SameFile(read, now) {
@@ -177,7 +179,7 @@ func (c *Copy) Flush() error {
 	return statefile.SyncDirectory(filepath.Dir(c.target))
 }
 
-// Forget removes what only an update of a copy needs.
+// Forget removes a copy's index of hard links, which only later updates need.
 func Forget(target string) error { return os.RemoveAll(target + linksSuffix) }
 
 // Clone copies a directory that nobody writes to, and flushes the copy.
@@ -197,14 +199,14 @@ func Clone(ctx context.Context, source, target string, options Options) (Result,
 }
 
 // tracksWrites reports whether a file system changes the ctime at the first write through mmap
-// after a flush. tmpfs does not. On such a one, the last pass copies everything.
+// after a flush. If it does not, like tmpfs, the last pass copies everything.
 func tracksWrites(directory *os.File) bool {
 	var info unix.Statfs_t
 	known := []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC}
 	return unix.Fstatfs(fd(directory), &info) == nil && slices.Contains(known, uint32(info.Type))
 }
 
-// sweepLinks frees the copies that have no name in the target any more.
+// sweepLinks removes the indexed hard links whose files are no longer in the target.
 func (c *Copy) sweepLinks() error {
 	links, err := openDirectory(unix.AT_FDCWD, c.target+linksSuffix)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,6 +1,7 @@
-// Package sandbox runs the programs that read and write tenants' files under runc: with only the
-// given mounts beside the system's programs, without a network, and with bounded memory. So a
-// tenant's symbolic link leads nowhere. A program ends with its caller, even after a kill.
+// Package sandbox runs the programs that read and write tenants' files under runc: without a
+// network, with a memory limit, and with only the system's programs and the given mounts. So a
+// tenant's symbolic link cannot reach the node's files. A program exits with its caller, even if
+// that is killed.
 package sandbox
 
 import (
@@ -36,16 +37,16 @@ type Command struct {
 	Environment    []string // may hold secrets; it is not written to a disk
 	Directory      string
 	Mounts         []Mount
-	Stdin          io.Reader // an error kills the program, which would take an early end for success
+	Stdin          io.Reader // an error kills the program, which would mistake EOF for success
 	Stdout, Stderr io.Writer
 	MemoryMiB      int64  // includes the files in /tmp; zero is 1024
 	Hostname       string // empty is "ciao"
-	// Refuse names system calls that fail with ESRCH, the only error of kill(2) that the init
-	// survives.
+	// Refuse names system calls that fail with ESRCH. The init process tolerates no other error
+	// from kill(2).
 	Refuse []string
 	// Serve, if not nil, gets a listener on [Loopback] inside the sandbox, which is the program's
-	// only way out. It runs in its own goroutine, and must return when the listener is closed,
-	// which happens when the program has ended.
+	// only network access. It runs in its own goroutine, and must return when the listener is
+	// closed, which happens when the program has ended.
 	Serve func(net.Listener)
 }
 
@@ -61,8 +62,8 @@ const killWait = time.Minute
 // Sandbox runs commands.
 type Sandbox struct{ directory, mark string }
 
-// Open returns a sandbox that keeps its state in a directory, and removes what a crash left there.
-// mark begins the names of its control groups; each node needs its own.
+// Open returns a sandbox that keeps its state in a directory, and removes the leftovers of a crash.
+// mark is the prefix of its control groups' names; each node needs its own.
 func Open(directory, mark string) (*Sandbox, error) {
 	s := &Sandbox{directory, mark}
 	bundles, _ := filepath.Glob(filepath.Join(directory, "*")) // the pattern is well formed
@@ -74,8 +75,8 @@ func Open(directory, mark string) (*Sandbox, error) {
 	return s, nil
 }
 
-// Available returns an error of class cluster.ErrNotFound unless the machine has what a sandbox
-// needs, and the named programs.
+// Available returns an error of class cluster.ErrNotFound unless the machine has runc, an init and
+// the named programs.
 func Available(programs ...string) error {
 	_, _, err := runc.Programs()
 	for _, program := range programs {
@@ -105,8 +106,8 @@ func Release(ctx context.Context, mark string) error {
 
 func groupOf(mark, name string) string { return mark + "-sandbox-" + name }
 
-// Run returns when the program and all its children have ended. A program that fails is an
-// *exec.ExitError. When ctx ends, the program is killed, and the error is the context's cause.
+// Run returns when the program and all its children have ended. If the program fails, the error is
+// an *exec.ExitError. When ctx ends, the program is killed, and the error is the context's cause.
 func (s *Sandbox) Run(ctx context.Context, command Command) (err error) {
 	name := rand.Text()
 	bundle, group := filepath.Join(s.directory, name), groupOf(s.mark, name)
@@ -148,15 +149,16 @@ func (s *Sandbox) Run(ctx context.Context, command Command) (err error) {
 	case !errors.As(err, &exit):
 		return err
 	case cgroup.OutOfMemory(cgroup.Root, group):
-		return fmt.Errorf("%s: %w: it may use %d MiB", command.Args[0], ErrOutOfMemory, command.memoryMiB())
+		return fmt.Errorf("%s: %w: its limit is %d MiB", command.Args[0], ErrOutOfMemory, command.memoryMiB())
 	case complaint != "":
 		return fmt.Errorf("cannot start %s in a sandbox: %s", command.Args[0], complaint)
 	}
 	return err
 }
 
-// The runtime would copy the standard streams through pipes of its own, which doubles the cost of
-// a disk's backup. So they pass it as descriptors 3 to 5. It reads its configuration from 6.
+// The runtime would copy the standard streams through pipes of its own, which doubles the cost of a
+// disk's backup. So the streams bypass it as descriptors 3 to 5. It reads its configuration from
+// descriptor 6.
 const (
 	passStreams = `exec "$@" 3<&0 4>&1 5>&2 </dev/null >/dev/null 2>&1`
 	takeStreams = `exec "$@" <&3 >&4 2>&5 3<&- 4>&- 5>&-`
@@ -198,7 +200,7 @@ func feed(pipe io.WriteCloser, input io.Reader, fail func(error)) {
 	for {
 		n, err := input.Read(buffer)
 		if _, err := pipe.Write(buffer[:n]); err != nil {
-			return // the program has ended
+			return // the program has exited
 		}
 		if err == io.EOF {
 			pipe.Close()

@@ -47,7 +47,8 @@ func lookUp(program string) (string, error) {
 	return "", fmt.Errorf("%w: the node needs the program %s: run `singlevm install`, or install its package", cluster.ErrNotFound, program)
 }
 
-// spec is the runtime's configuration. The init dies with the runtime, and all else with the init.
+// spec returns the runtime's configuration. The init process dies with the runtime, and all other
+// processes die with the init process.
 func (c Command) spec(init, group string) (*specs.Spec, error) {
 	program, err := lookUp(c.Args[0])
 	if err != nil {
@@ -69,7 +70,7 @@ func (c Command) spec(init, group string) (*specs.Spec, error) {
 			Capabilities:    &specs.LinuxCapabilities{Bounding: capabilities, Effective: capabilities, Permitted: capabilities},
 			NoNewPrivileges: true,
 			Rlimits:         []specs.POSIXRlimit{{Type: "RLIMIT_CORE"}}, // a dump would hold secrets
-			OOMScoreAdj:     new(1000),                                  // a short node kills it before any instance
+			OOMScoreAdj:     new(1000),                                  // the OOM killer picks it before any instance
 		},
 		Mounts: c.mounts(init),
 		Linux: &specs.Linux{
@@ -110,8 +111,8 @@ func (c Command) mounts(init string) []specs.Mount {
 	return mounts
 }
 
-// writeBundle creates the runtime's bundle. The configuration has the environment, so it is a file
-// in memory, to which the bundle only links.
+// writeBundle creates the runtime's bundle. The configuration may contain secrets, so it is a
+// memfd, and the bundle has only a link to it.
 func writeBundle(bundle string, spec *specs.Spec) (*os.File, error) {
 	err := os.MkdirAll(bundle, 0o700)
 	if err == nil {

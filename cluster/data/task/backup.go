@@ -7,7 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Repository is all that a node needs to open a restic repository.
+// Repository holds everything that a node needs to open a restic repository.
 type Repository struct {
 	// ID is the id of the cluster.Repository. A task treats a conflicting lock from another task
 	// with the same ID as stale, so never run Forget, Prune or VerifyPercent concurrently with
@@ -29,7 +29,7 @@ type Access struct {
 	SecretAccessKey string `json:"secret_access_key,omitempty"`
 	SessionToken    string `json:"session_token,omitempty"`
 	Region          string `json:"region,omitempty"`
-	CA              string `json:"ca,omitempty"` // PEM certificates to trust beside the system's
+	CA              string `json:"ca,omitempty"` // PEM certificates to trust in addition to the system's
 }
 
 // Damaged describes a repository in which verification has found damage.

@@ -11,7 +11,7 @@ type Resize struct {
 	To         cluster.Size `json:"to"`
 }
 
-// Grow enlarges the disk of a volume, also under a running VM. If the volume does not exist, the
+// Grow enlarges the disk of a volume, even while a VM uses it. If the volume does not exist, the
 // error is cluster.ErrNotFound.
 type Grow struct {
 	Volume  string          `json:"volume"`

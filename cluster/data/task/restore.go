@@ -31,7 +31,7 @@ type SetAside struct {
 
 // Collect erases leftovers of restores, and then returns the node's Stock.
 type Collect struct {
-	Restores  []string `json:"restores,omitempty"`  // that nobody will repeat
+	Restores  []string `json:"restores,omitempty"`  // that will not be retried
 	Instances []string `json:"instances,omitempty"` // that will never start on the node
 	Staged    []string `json:"staged,omitempty"`    // volumes and instances that are no longer backed up
 }
@@ -40,6 +40,6 @@ type Collect struct {
 type Stock struct {
 	Snapshots []string `json:"snapshots,omitempty"`
 	Restores  []string `json:"restores,omitempty"`  // with staged parts
-	Instances []string `json:"instances,omitempty"` // with own data that waits for them
+	Instances []string `json:"instances,omitempty"` // with restored data to adopt
 	Staged    []string `json:"staged,omitempty"`    // volumes and instances with a copy for their next backup
 }

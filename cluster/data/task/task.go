@@ -53,7 +53,7 @@ func (r Request) Repository() *Repository {
 // Result is the outcome of a task.
 type Result struct {
 	Running cluster.Resources `json:"running,omitzero"`  // Resize: the size that this generation runs with
-	Refusal string            `json:"refusal,omitempty"` // Resize: why the instance keeps its size; SetAside: why not yet
+	Refusal string            `json:"refusal,omitempty"` // Resize: why the instance keeps its size; SetAside: why it must wait
 
 	Parts    []cluster.Part `json:"parts,omitempty"`
 	Taken    time.Time      `json:"taken,omitzero"`
@@ -69,7 +69,7 @@ type Result struct {
 
 	Manifests   []Manifest `json:"manifests,omitempty"`   // Maintain with List
 	Initialized bool       `json:"initialized,omitempty"` // Maintain with Init: it has created the repository
-	Damage      string     `json:"damage,omitempty"`      // Maintain: what pruning or verifying has found
+	Damage      string     `json:"damage,omitempty"`      // Maintain: damage found by pruning or verifying
 	Missing     []string   `json:"missing,omitempty"`     // Maintain with Expect
 }
 

@@ -19,7 +19,7 @@ import (
 
 // waitingArea holds restored own data until its instance exists on the node:
 //
-//	INSTANCE/KEY.json   the part; KEY follows from its role and target
+//	INSTANCE/KEY.json   the part; KEY is a hash of its role and target
 //	INSTANCE/KEY/       its data, in the layout of a volume
 const waitingArea = "waiting"
 
@@ -28,11 +28,11 @@ func (w *Worker) areaOf(area, id string) (string, error) {
 	if !cluster.ValidID(id) {
 		return "", fmt.Errorf("%w: %.64q is not an id", cluster.ErrInvalid, id)
 	}
-	directory, _ := w.config.Volumes.Area(area) // a full disk must fail only those who write there
+	directory, _ := w.config.Volumes.Area(area) // on a full disk, only writes to the area must fail
 	return filepath.Join(directory, id), nil
 }
 
-// waitingFor returns the directory with an instance's waiting data. Every start looks for it.
+// waitingFor returns the directory with an instance's waiting data. Every start checks it.
 func (w *Worker) waitingFor(instance string) string {
 	if !cluster.ValidID(instance) {
 		instance = "none"
@@ -40,7 +40,7 @@ func (w *Worker) waitingFor(instance string) string {
 	return filepath.Join(w.config.Volumes.AreaPath(waitingArea), instance)
 }
 
-// await moves a directory with the layout of a volume to where an instance's own part waits.
+// await moves a restored part of an instance into the waiting area.
 func (w *Worker) await(instance string, part cluster.Part, directory string) error {
 	parent, err := w.areaOf(waitingArea, instance)
 	if err != nil {
@@ -83,8 +83,8 @@ func (w *Worker) Waiting(instance string) (all []driver.OwnData, err error) {
 	return all, nil
 }
 
-// Adopt gives an instance the restored data that waits for it. The instance exists and does not
-// run.
+// Adopt installs the restored data that is waiting for an instance. The instance must exist and not
+// be running.
 func (w *Worker) Adopt(ctx context.Context, d driver.Driver, instance string) error {
 	owner, able := d.(driver.Owner)
 	if !able {
@@ -105,7 +105,7 @@ func (w *Worker) Adopt(ctx context.Context, d driver.Driver, instance string) er
 // Forget erases the restored data that waits for an instance.
 func (w *Worker) Forget(instance string) error { return w.erase(w.waitingFor(instance)) }
 
-// erase removes a directory of an area so that no crash leaves a part of it, or brings it back.
+// erase removes a directory from an area, atomically and durably.
 func (w *Worker) erase(directory string) error {
 	if _, err := os.Lstat(directory); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -114,7 +114,8 @@ func (w *Worker) erase(directory string) error {
 }
 
 // unadopted returns the own data of an instance that was restored and has not been created on the
-// node yet. It refuses an instance that exists, and may have adopted only some of its parts.
+// node yet. It fails for an existing instance with waiting data, which may have adopted only some
+// of its parts.
 func (j job) unadopted(ctx context.Context, instance string) ([]driver.OwnData, error) {
 	if waiting, err := j.worker.Waiting(instance); err != nil || len(waiting) == 0 {
 		return nil, err
@@ -132,8 +133,8 @@ func (j job) unadopted(ctx context.Context, instance string) ([]driver.OwnData, 
 	return waiting, err
 }
 
-// captureUnadopted is capture for an instance whose own data waits. Nothing keeps the instance from
-// starting meanwhile, but that removes the waiting data first, and so fails the copy.
+// captureUnadopted is capture for an instance that has not adopted its restored data. The instance
+// may start meanwhile. The copy then fails, because a start moves the waiting data first.
 func (j job) captureUnadopted(ctx context.Context, what task.Capture, to destination, waiting []driver.OwnData) ([]copied, task.Result, error) {
 	var before []os.FileInfo
 	for _, data := range waiting {

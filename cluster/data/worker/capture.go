@@ -20,7 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// copied is a part of a capture, with the place of its copy.
+// copied is a part of a capture, with the location of its copy.
 type copied struct {
 	cluster.Part
 	place storage.Place
@@ -38,8 +38,8 @@ type destination struct {
 	live func(context.Context, []copied) error
 }
 
-// capture copies data at one instant. It returns no copies if it has called to.live. Copies of
-// directories are on disk when it returns; those of disks are not.
+// capture copies data at one instant. It returns no copies if it has called to.live. It syncs the
+// copies of directories, but not those of disks.
 func (j job) capture(ctx context.Context, what task.Capture, to destination) ([]copied, task.Result, error) {
 	switch waiting, err := j.unadopted(ctx, what.Instance); {
 	case err != nil:
@@ -50,7 +50,7 @@ func (j job) capture(ctx context.Context, what task.Capture, to destination) ([]
 	return j.captureWith(ctx, what, to, nil)
 }
 
-// captureWith also copies own data that no driver has.
+// captureWith is like capture, but also copies restored data that no driver has adopted yet.
 func (j job) captureWith(ctx context.Context, what task.Capture, to destination, own []driver.OwnData) ([]copied, task.Result, error) {
 	c := &fileCapture{job: j, what: what, to: to, own: own, copies: map[string]*directoryCopy{}}
 	defer c.release()
@@ -74,10 +74,10 @@ type fileCapture struct {
 	job
 	what task.Capture
 	to   destination
-	own  []driver.OwnData // that no driver has
+	own  []driver.OwnData // restored, but not yet adopted
 
 	held    []driver.Held
-	unhold  func()                    // nil unless they are held
+	unhold  func()                    // nil unless the instances are held
 	sources []copied                  // the originals, as of the last hold
 	copies  map[string]*directoryCopy // by partName
 
@@ -108,7 +108,8 @@ func (c *fileCapture) release() {
 	}
 }
 
-// run begins with the instances held. The early passes need no hold, so nothing waits for them.
+// run is called with the instances held. It releases them during the early passes, so that those
+// block no start or stop.
 func (c *fileCapture) run(ctx context.Context) ([]copied, error) {
 	if err := c.findSources(ctx); err != nil || len(c.sources) == 0 {
 		c.result.Taken = time.Now()
@@ -212,7 +213,7 @@ func (c *fileCapture) earlyPasses(ctx context.Context) error {
 	}
 }
 
-// open begins the copies that have not begun.
+// open opens a copy for each source that has none yet.
 func (c *fileCapture) open(ctx context.Context) error {
 	for _, source := range c.sources {
 		name := partName(source.Part)
@@ -274,8 +275,8 @@ func (c *fileCapture) lastPass(ctx context.Context) error {
 	return err
 }
 
-// whilePaused calls do while instances are paused. They resume at the smallest max_pause, even if
-// do hangs in a system call.
+// whilePaused pauses the writers and calls do. They resume at the smallest max_pause, even if do
+// hangs in a system call.
 func (c *fileCapture) whilePaused(ctx context.Context, writers []driver.Held, do func(context.Context) error) (time.Duration, error) {
 	if len(writers) == 0 {
 		return 0, do(ctx)
@@ -305,8 +306,8 @@ func (c *fileCapture) whilePaused(ctx context.Context, writers []driver.Held, do
 	if err == nil {
 		err = do(paused)
 	}
-	// The copy counts only if nothing has resumed yet. The context's timer may be late; the clock
-	// is not.
+	// The copy is valid only if no writer has resumed yet. Check the clock too, because the
+	// context's timer may fire late.
 	if paused.Err() != nil {
 		err = context.Cause(paused)
 	} else if time.Since(begun) >= limitOf(strictest) {
@@ -341,10 +342,10 @@ func (c *fileCapture) warn(format string, arguments ...any) {
 	c.result.Warnings = append(c.result.Warnings, fmt.Sprintf(format, arguments...))
 }
 
-// rest estimates how much the copies have yet to grow.
+// rest estimates the additional space that the copies need.
 func (c *fileCapture) rest() (bytes int64) {
 	for _, source := range c.sources {
-		// The parent has the other names of hard links.
+		// The copy's parent also holds the index of hard links.
 		bytes += usage.Allocated(source.place.Directory) - usage.Allocated(filepath.Dir(c.copies[partName(source.Part)].place.Directory))
 	}
 	return bytes

@@ -17,8 +17,8 @@ import (
 // CacheArea is the area for restic's caches.
 const CacheArea = "restic"
 
-// maxRestored is how many completed restores a node remembers. Only a store that is restored from
-// a backup repeats an old one.
+// maxRestored is how many completed restores a node remembers. An old restore is repeated only
+// after the store itself was restored from a backup.
 const maxRestored = 10_000
 
 func (j job) collect(ctx context.Context, request task.Collect) (task.Result, error) {
@@ -96,7 +96,7 @@ func (w *Worker) list(area string) (directory string, ids []string, err error) {
 	return directory, ids, err
 }
 
-// HasSnapshots reports whether the node may have a snapshot, which can also be one in Ceph.
+// HasSnapshots reports whether the node may have a snapshot, including one whose data is in Ceph.
 func (w *Worker) HasSnapshots() bool {
 	_, ids, err := w.list(snapshotsArea)
 	return len(ids) > 0 || err != nil
@@ -115,7 +115,7 @@ func Snapshots(volumes string) (ids []string) {
 }
 
 // RemoveCopies removes the staging copies, caches and unfinished restores from a directory of
-// volumes whose launcher has ended for good. Snapshots stay as long as the volumes do.
+// volumes whose launcher has stopped permanently. Snapshots stay as long as the volumes do.
 func RemoveCopies(volumes string) (err error) {
 	for _, area := range []string{stagingArea, CacheArea, restoresArea, restoredArea, waitingArea} {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(volumes, "."+area)))

@@ -11,24 +11,24 @@ import (
 	"github.com/ciaocloud/ciao/cluster/health"
 )
 
-// Limits of hooks, before the time scale.
+// Timeouts of hooks, before time_scale is applied.
 const (
 	beforeLimit = 6 * time.Hour // it may write a dump
 	afterLimit  = 5 * time.Minute
-	// of `after` once the task is cancelled, because a stop or the launcher's shutdown may be
-	// waiting
+	// applies to `after` once the task is cancelled, because a stop or the launcher's shutdown may
+	// be waiting
 	hurriedLimit = 20 * time.Second
 )
 
-// betweenHooks calls do between the hooks of the held instances that run. An instance's `after`
-// runs whenever its `before` was due, whatever has failed since. prepared says whether a `before`
+// betweenHooks calls do between the hooks of the running held instances. Once an instance's
+// `before` is due, its `after` runs even if a later step fails. prepared is true if any `before`
 // ran.
 func (c *fileCapture) betweenHooks(ctx context.Context, do func(prepared bool) error) error {
 	var due []driver.Held
 	defer func() {
 		for _, h := range slices.Backward(due) {
 			if err := c.after(ctx, h); err != nil {
-				c.Logger.Warn("snapshot.after has failed", "instance", h.ID)
+				c.Logger.Warn("snapshot.after failed", "instance", h.ID)
 				c.warn("%v", err)
 			}
 		}

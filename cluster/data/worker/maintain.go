@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// Another row may have the same address, and be between two parts of a backup.
+	// Another cluster.Repository with the same address may still be writing a backup, so its parts
+	// without a manifest are kept this long.
 	foreignPartsStay = 7 * 24 * time.Hour
 
 	manifestsAtOnce = 3
@@ -74,7 +75,7 @@ func (m *maintenance) create(ctx context.Context) (err error) {
 	return err
 }
 
-// list finds the snapshots of backups. All others are left alone.
+// list finds the restic snapshots that belong to ciao's backups, and ignores all others.
 func (m *maintenance) list(ctx context.Context) error {
 	listing, err := m.Snapshots(ctx)
 	for _, s := range listing.Snapshots {
@@ -93,7 +94,7 @@ func (m *maintenance) list(ctx context.Context) error {
 	return err
 }
 
-// missing returns the ids that no snapshot has. restic 0.14 may have reported only their start.
+// missing returns the ids that match no snapshot. An id from restic 0.14 may be only a prefix.
 func missing(ids []string, snapshots []restic.Snapshot) []string {
 	var present []string
 	for _, s := range snapshots {
@@ -137,7 +138,8 @@ func setOf(ids []string) map[string]bool {
 	return set
 }
 
-// noteDamage makes damage a result, because an error means that the repository was not checked.
+// noteDamage records damage in the result instead of failing, because an error would mean that the
+// repository was not checked.
 func (m *maintenance) noteDamage(err error) error {
 	if !errors.Is(err, restic.ErrDamaged) {
 		return err
@@ -146,8 +148,8 @@ func (m *maintenance) noteDamage(err error) error {
 	return nil
 }
 
-// readManifests lists each backup once, the newest first. A repeated task may have written two
-// manifests, of which the later counts.
+// readManifests lists each backup once, the newest first. If a retried task has written two
+// manifests, the later one wins.
 func (m *maintenance) readManifests(ctx context.Context) error {
 	known, seen := setOf(m.request.Known), map[string]bool{}
 	var listed []task.Manifest
@@ -196,7 +198,7 @@ func (m *maintenance) readManifest(ctx context.Context, manifest *task.Manifest)
 		return 0, err
 	}
 	var read task.Manifest
-	// An empty object takes kilobytes once it is decoded.
+	// Limit the number of objects, because even an empty one takes kilobytes when decoded.
 	if bytes.Count(data.Bytes(), []byte("{")) > maxObjects || json.Unmarshal(data.Bytes(), &read) != nil || read.ID != manifest.ID {
 		return 0, nil
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/task"
 )
 
-// probe does not wait for a network file system whose server is down.
+// probe checks that a file exists. It returns when ctx ends, even if a network file system hangs.
 func probe(ctx context.Context, request task.Probe) error {
 	result := make(chan error, 1)
 	go func() {

@@ -23,8 +23,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// A restore stages all parts, writes a journal, and then moves each part into place. Before the
-// journal exists nothing has changed. Afterwards the restore is only ever completed.
+// A restore stages all parts, writes a journal, and then moves each part into place. No target
+// changes before the journal exists. Once it exists, the restore is never rolled back.
 //
 //	.restores/ID/N/        part N, in the layout of a volume; later the data that it has replaced
 //	.restores/ID/journal
@@ -45,7 +45,8 @@ type journal struct {
 
 type stagedPart struct {
 	cluster.Part
-	// Inode tells whether the staged directory has been exchanged. It is zero in Ceph.
+	// Inode identifies the staged directory, so that a retry does not swap it back. It is zero in
+	// Ceph.
 	Inode uint64 `json:"inode,omitempty"`
 	// From is the part's directory if that is still in the trash.
 	From string `json:"from,omitempty"`
@@ -113,7 +114,7 @@ func (j job) stageAndCommit(ctx context.Context, request task.Restore, staging, 
 	return record, nil
 }
 
-// holdTargets holds the instances that have the targets of a restore, and refuses running ones.
+// holdTargets holds the instances that use the targets of a restore. It fails if one is running.
 func (j job) holdTargets(ctx context.Context, request task.Restore) ([]driver.Held, func(), error) {
 	var volumes []string
 	for _, part := range request.Parts {
@@ -130,7 +131,7 @@ func (j job) holdTargets(ctx context.Context, request task.Restore) ([]driver.He
 	}
 	if at := slices.IndexFunc(held, func(h driver.Held) bool { return h.Running }); at >= 0 {
 		release()
-		return nil, nil, fmt.Errorf("%w: instance %s is running with the data; stop it, and try again", cluster.ErrConflict, held[at].Name)
+		return nil, nil, fmt.Errorf("%w: instance %s is using the data; stop it, and try again", cluster.ErrConflict, held[at].Name)
 	}
 	return held, release, nil
 }
@@ -197,8 +198,8 @@ type owningDriver interface {
 	driver.Owner
 }
 
-// ownerOf returns the driver of a held instance, if the instance exists there and can have own
-// data.
+// ownerOf returns the driver of a held instance, if the instance exists and its driver is a
+// driver.Owner.
 func ownerOf(ctx context.Context, held []driver.Held, instance string) (owningDriver, bool) {
 	for _, h := range held {
 		if owner, able := h.Driver.(owningDriver); able && h.ID == instance {
@@ -254,10 +255,10 @@ func (j job) stagePart(ctx context.Context, request task.Restore, staged *staged
 func inodeOf(name string) (uint64, error) {
 	var stat unix.Stat_t
 	err := unix.Lstat(name, &stat)
-	return stat.Ino, cluster.Wrap(err, "look at %s", name)
+	return stat.Ino, cluster.Wrap(err, "stat %s", name)
 }
 
-// commit completes a restore that has a journal. It can be repeated.
+// commit completes a restore that has a journal. It is idempotent.
 func (j job) commit(ctx context.Context, id string, record journal, staging, done string) error {
 	if err := j.worker.commitLocal(record, staging); err != nil {
 		return err
@@ -281,7 +282,7 @@ func (w *Worker) commitLocal(record journal, staging string) error {
 		return err
 	}
 	for n, part := range record.Parts {
-		w.expireStaged(cmp.Or(part.Volume, record.Instance)) // it has the replaced data
+		w.expireStaged(cmp.Or(part.Volume, record.Instance)) // the staging copy is now outdated
 		directory := filepath.Join(staging, strconv.Itoa(n))
 		inode, err := inodeOf(directory)
 		switch {
@@ -301,8 +302,8 @@ func (w *Worker) commitLocal(record journal, staging string) error {
 }
 
 // leaveTrash moves parts from the trash onto their empty directories in the staging area, which
-// needs no free space. So the trash can neither erase them if a later step must be repeated, nor
-// get the replaced data under the name of the deletion.
+// needs no free space. Otherwise the trash could erase them before a retry, and the exchange would
+// put the replaced data into the deletion.
 func leaveTrash(record journal, staging string) error {
 	for n, part := range record.Parts {
 		if part.From == "" {
@@ -319,8 +320,8 @@ func leaveTrash(record journal, staging string) error {
 	return nil
 }
 
-// adoptNow gives an existing instance its own data, so that it can be copied or deleted before it
-// next starts. After an error the data waits for that start.
+// adoptNow installs the restored data in an existing instance, so that the instance can be copied
+// or deleted before its next start. After an error, that start installs the data.
 func (j job) adoptNow(ctx context.Context, held []driver.Held, instance string) {
 	if owner, exists := ownerOf(ctx, held, instance); exists {
 		if err := j.worker.Adopt(ctx, owner, instance); err != nil {
@@ -345,7 +346,7 @@ func (w *Worker) FinishRestores() error {
 	return cluster.Wrap(err, "complete interrupted restores")
 }
 
-// discardRestore erases what a restore has staged or replaced.
+// discardRestore erases a restore's staged parts, and the data that they replaced.
 func (j job) discardRestore(ctx context.Context, id string) error {
 	staging, err := j.worker.areaOf(restoresArea, id)
 	if err != nil {
@@ -354,10 +355,10 @@ func (j job) discardRestore(ctx context.Context, id string) error {
 	if _, err := os.Lstat(staging); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// Other restores must not depend on Ceph being up.
+	// A local restore must not depend on Ceph being up.
 	if _, err := os.Lstat(filepath.Join(staging, cephFile)); !errors.Is(err, fs.ErrNotExist) {
 		if err := j.dropClones(context.WithoutCancel(ctx), id); err != nil {
-			return err // the directory stays, so that a collection finds it
+			return err // the directory stays, so that a Collect task finds it
 		}
 	}
 	return j.worker.erase(staging)

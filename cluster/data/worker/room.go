@@ -122,7 +122,7 @@ func (j job) measureBackup(ctx context.Context, from task.Repository, part clust
 	return bytes, err
 }
 
-// noRoom replaces the errors of a full disk by one sentence.
+// noRoom converts the errors of a full disk to disk.ErrNoRoom.
 func noRoom(err error) error {
 	if errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return disk.ErrNoRoom

@@ -20,7 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// snapshotsArea holds the snapshots. Each appears and disappears by one rename:
+// snapshotsArea holds the snapshots. Each is created and deleted by an atomic rename:
 //
 //	ID/snapshot.json   a keptSnapshot
 //	ID/PART/           a part that is not in Ceph, by its ID, in the layout of a volume
@@ -42,7 +42,7 @@ func partName(part cluster.Part) string {
 
 func isInCeph(part cluster.Part) bool { return part.Storage == cluster.StorageCeph }
 
-// findSnapshot returns a snapshot's directory and result. A missing one is fs.ErrNotExist.
+// findSnapshot returns a snapshot's directory and result, or fs.ErrNotExist.
 func (j job) findSnapshot(id string) (directory string, result task.Result, err error) {
 	if directory, err = j.worker.areaOf(snapshotsArea, id); err != nil {
 		return "", result, err
@@ -72,7 +72,7 @@ func (j job) snapshot(ctx context.Context, request task.Snapshot) (task.Result, 
 		err = os.Rename(staged, directory)
 	}
 	if err != nil {
-		// The controller's deletion of the failed snapshot removes clones that are left.
+		// Remaining clones are removed when the controller deletes the failed snapshot.
 		if left := os.RemoveAll(staged); left != nil {
 			j.Logger.Warn("cannot remove an unfinished snapshot", "snapshot", request.ID, "error", left)
 		}
@@ -81,7 +81,7 @@ func (j job) snapshot(ctx context.Context, request task.Snapshot) (task.Result, 
 	return result, statefile.SyncDirectory(filepath.Dir(directory))
 }
 
-// fillSnapshot writes a whole snapshot to the disk.
+// fillSnapshot writes and syncs a complete snapshot.
 func (j job) fillSnapshot(ctx context.Context, request task.Snapshot, staged string) (task.Result, error) {
 	copies, result, err := j.capture(ctx, request.Capture, destination{id: request.ID, directory: func(part cluster.Part) (string, error) {
 		mode := os.FileMode(0o700) // the files may be set-uid programs
@@ -120,7 +120,7 @@ func (j job) deleteSnapshot(ctx context.Context, request task.DeleteSnapshot) er
 	}
 	kept, missing := statefile.ReadJSON[keptSnapshot](filepath.Join(directory, snapshotFile))
 	parts := slices.Concat(request.Parts, kept.Result.Parts)
-	// A snapshot that has failed may have clones too. Others must not depend on Ceph being up.
+	// A failed snapshot may have clones too. Deleting a local one must not depend on Ceph being up.
 	if missing != nil && len(parts) == 0 || slices.ContainsFunc(parts, isInCeph) {
 		if err := j.dropClones(ctx, request.ID); err != nil {
 			return err

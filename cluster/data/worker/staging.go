@@ -20,8 +20,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// A backup reads copies. Those of directories stay, so that the next backup copies and reads only
-// what has changed. They are a cache, and go first when the disk is short.
+// A backup reads from staging copies. Copies of directories are kept, so that the next backup
+// copies and reads only the changes. They are a cache, and are removed first when disk space is
+// low.
 //
 //	.staging/VOLUME/           in the layout of a volume
 //	.staging/INSTANCE/PART/    the same for a VOLUME directory
@@ -32,7 +33,8 @@ const (
 	clonesSuffix = ".clones"
 
 	maxStagingAge = 35 * 24 * time.Hour
-	// The disk is short below this share or size, which is before deleted data is erased.
+	// Staging copies are removed when less than 1/stagingShare of the disk, at most stagingReserve,
+	// is free. The trash evicts at a lower threshold.
 	stagingShare   = 8
 	stagingReserve = 8 << 30
 
@@ -133,7 +135,7 @@ func (s *stagedBackup) close(ctx context.Context, all bool) {
 	}
 }
 
-// removeClones removes the clones of a backup that has a mark, and then the mark.
+// removeClones removes a backup's clones if its marker file exists, and then that file.
 func (j job) removeClones(ctx context.Context, area, id string) error {
 	mark := filepath.Join(area, id+clonesSuffix)
 	if _, err := os.Lstat(mark); err != nil {
@@ -147,7 +149,8 @@ func (j job) removeClones(ctx context.Context, area, id string) error {
 	return os.Remove(mark)
 }
 
-// removeStaged renames a copy first, so that a half-removed one is never taken for whole.
+// removeStaged renames a copy first, so that a half-removed one is never mistaken for a complete
+// one.
 func removeStaged(directory string) error {
 	gone := directory + rand.Text() + ".gone"
 	if err := os.Rename(directory, gone); errors.Is(err, fs.ErrNotExist) {
@@ -158,20 +161,22 @@ func removeStaged(directory string) error {
 	return os.RemoveAll(gone)
 }
 
-// expireStaged has the next sweep remove the copy of a volume or an instance, as soon as no backup
-// reads it.
+// expireStaged marks the staging copy of a volume or an instance as expired. A sweep removes it
+// once no backup is reading it.
 func (w *Worker) expireStaged(id string) {
 	if cluster.ValidID(id) {
 		_ = os.Chtimes(filepath.Join(w.config.Volumes.AreaPath(stagingArea), id), time.Time{}, time.Unix(1, 0)) // most have none
 	}
 }
 
-// CanBackUp reports whether the node has the programs for backups. It notices their installation.
+// CanBackUp reports whether the node has the programs for backups. Sweep updates the answer, so
+// installing them needs no restart.
 func (w *Worker) CanBackUp() bool { return w.hasRestic.Load() }
 
 func (w *Worker) findRestic() { w.hasRestic.Store(w.config.Restic != nil && restic.Available() == nil) }
 
-// Sweep removes the staging copies and caches that are no longer worth their room, until ctx ends.
+// Sweep periodically removes stale staging copies and caches, and others too when disk space is
+// low, until ctx ends.
 func (w *Worker) Sweep(ctx context.Context) error {
 	for tidied := (time.Time{}); ; {
 		thorough := time.Since(tidied) > tidyEvery
@@ -226,8 +231,8 @@ type swept struct {
 	short   bool // the disk is still short of space
 }
 
-// sweepStaging removes the copies of deleted originals, and the least recently used ones while the
-// disk is short. With all, it removes every copy that is not in use.
+// sweepStaging removes the copies of deleted originals, and the least recently used ones while disk
+// space is low. If all is set, it removes every copy that is not in use.
 func (w *Worker) sweepStaging(all bool) (result swept) {
 	area, entries := w.stagingEntries()
 	result.short = shortOfRoom(area)

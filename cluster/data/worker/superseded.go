@@ -46,9 +46,9 @@ func (j job) setAside(ctx context.Context, request task.SetAside) (result task.R
 	return result, nil
 }
 
-// hasCommitted reports whether the node's targets have, or are getting, the data of a restore. It
-// forgets a completed restore whose data is gone, so that a repetition fetches it again: the node
-// was lost before a controller heard the result, and has given that data up on its return.
+// hasCommitted reports whether a restore has committed, or is committing. It forgets a completed
+// restore whose data is gone, so that a retry fetches the data again. That happens if the node was
+// declared lost before a controller received the result, and deleted the data when it returned.
 func (j job) hasCommitted(ctx context.Context, id string) (bool, error) {
 	staging, err := j.worker.areaOf(restoresArea, id)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package worker runs a node's tasks on tenants' data: snapshots, backups and restores. A task
-// leaves its whole result or nothing, and no instance paused, even if the launcher is killed.
-// Start reading at [Worker.Run].
+// Package worker runs a node's tasks on tenants' data: snapshots, backups and restores. A task is
+// atomic and leaves no instance paused, even if the launcher is killed. Start reading at
+// [Worker.Run].
 package worker
 
 import (
@@ -24,12 +24,12 @@ import (
 // Config configures a worker. Volumes is required.
 type Config struct {
 	Volumes *local.Driver
-	Ceph    storage.Driver // nil if the node does not reach Ceph
+	Ceph    storage.Driver // nil if the node does not use Ceph
 
 	Trash *trash.Trash // nil keeps no deleted data
 
 	Restic    *restic.Runner // nil makes no backups
-	Instances string         // the launcher's directory of instances, whose staging copies go with them
+	Instances string         // the launcher's instance directory; a deleted instance loses its staging copies
 
 	TimeScale float64      // multiplies every deadline; default 1
 	Logger    *slog.Logger // nil logs nothing

@@ -19,7 +19,8 @@ const (
 	agentWait = 10 * time.Second // for its first answer
 	// limit on the bytes read per connection, because the guest is untrusted
 	maxAgentBytes = 64 << 10
-	// is invalid in JSON, so it resets the agent's parser, and marks the start of its answer
+	// agentDelimiter is invalid in JSON, so it resets the agent's parser, and marks the start of
+	// its answer
 	agentDelimiter = 0xff
 )
 
@@ -85,9 +86,9 @@ func (a *agent) call(ctx context.Context, command string) error {
 	}
 	switch {
 	case err == nil && answer.Error != nil:
-		return fmt.Errorf("%w: the guest agent refuses %s: %.200q", cluster.ErrConflict, command, answer.Error.Desc)
+		return fmt.Errorf("%w: the guest agent refused %s: %.200q", cluster.ErrConflict, command, answer.Error.Desc)
 	case err != nil, answer.Return == nil:
-		return fmt.Errorf("%w: the guest agent gives no valid answer to %s", cluster.ErrConflict, command)
+		return fmt.Errorf("%w: the guest agent gave no valid answer to %s", cluster.ErrConflict, command)
 	}
 	return nil
 }

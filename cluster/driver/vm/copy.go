@@ -18,7 +18,7 @@ import (
 
 var _ driver.DiskCopier = (*Driver)(nil)
 
-// rootNode is QEMU's name of the root disk.
+// rootNode is the block node name of the root disk.
 const rootNode = "disk0"
 
 // CopyDisks implements driver.DiskCopier. A running guest's disks are mirrored, and the mirrors
@@ -37,7 +37,7 @@ type copier struct {
 	carrier   carrier
 	described description
 
-	// Each disk is in one of these, by how it is copied.
+	// The disks, grouped by how they are copied.
 	mirrored []driver.DiskCopy
 	inPause  []driver.DiskCopy
 	idle     []driver.DiskCopy // nothing writes to From
@@ -131,7 +131,7 @@ func (c *copier) choose(ctx context.Context, monitor *qemu.Monitor) error {
 			c.inPause = append(c.inPause, one)
 		case slices.Contains(nodes, nodeOf(one)):
 			c.mirrored = append(c.mirrored, one)
-		default: // if QEMU does have it open, QEMU's lock keeps qemu-img out
+		default: // if QEMU has it open after all, its file lock makes qemu-img fail
 			c.idle = append(c.idle, one)
 		}
 	}
@@ -149,7 +149,7 @@ func nodeOf(one driver.DiskCopy) string {
 // after MaxPause at the latest.
 func (c *copier) whilePaused(ctx context.Context, freeze bool, do func(context.Context, *qemu.Monitor) error) (err error) {
 	for _, one := range c.Disks {
-		syncFile(one.From.Path) // only so that QEMU has little to flush in the pause
+		syncFile(one.From.Path) // best effort: it leaves QEMU little to flush during the pause
 	}
 	var guest *agent
 	if freeze {
@@ -204,7 +204,7 @@ func expect(ctx context.Context, monitor *qemu.Monitor, want qemu.Status) error 
 	case err != nil, status == want:
 		return err
 	case status == qemu.IOError:
-		return fmt.Errorf("%w: the guest is halted because a write to its disks fails; free some space in their storage", cluster.ErrNoCapacity)
+		return fmt.Errorf("%w: the guest is halted because it cannot write to its disks; free some space in their storage", cluster.ErrNoCapacity)
 	}
 	return fmt.Errorf("%w: the guest is in the state %s, not %s; try again", cluster.ErrConflict, status, want)
 }

@@ -27,7 +27,7 @@ const (
 	writeBehindEvery = 10 * time.Millisecond
 )
 
-// mirror returns when the mirrors are so close behind the guest that a pause can finish them.
+// mirror starts the mirrors, and returns when a short pause is enough to finish them.
 func (c *copier) mirror(ctx context.Context) error {
 	accelerator, err := c.driver.choose(ctx)
 	if err != nil {
@@ -137,7 +137,7 @@ func (c *copier) finishMirrors(ctx context.Context, monitor *qemu.Monitor) error
 	if err := c.await(ctx, monitor, false, func(mirrors []qemu.Mirror) bool { return all(mirrors, isReady) }); err != nil {
 		return err
 	}
-	var refused error // if a mirror has just failed, its own error says more
+	var refused error // if a mirror has just failed, its own error is more specific
 	for _, one := range c.mirrored {
 		refused = errors.Join(refused, monitor.FinishMirror(ctx, nodeOf(one)))
 	}
@@ -158,7 +158,7 @@ func (c *copier) await(ctx context.Context, monitor *qemu.Monitor, ending bool, 
 			return false, fmt.Errorf("mirror of %s: %w", mirrors[i].Disk, mirrors[i].Err)
 		}
 		if len(mirrors) != len(c.mirrored) || !ending && !all(mirrors, func(mirror qemu.Mirror) bool { return !mirror.Ended }) {
-			return false, errors.New("a mirror has ended before the pause")
+			return false, errors.New("a mirror ended before the pause")
 		}
 		return done(mirrors), nil
 	})
@@ -187,7 +187,7 @@ const (
 )
 
 const (
-	littleLeft = 8 << 20 // bytes that any pause may have to copy
+	littleLeft = 8 << 20 // a backlog this small is always copied in the pause
 	vainPasses = 3       // passes that leave over three quarters of the smallest backlog so far
 )
 

@@ -30,12 +30,12 @@ type counter struct {
 	bench
 	instance driver.Instance
 	copies   driver.DiskCopies
-	files    int // that QEMU had at first
+	files    int // QEMU's open files before the first copy
 }
 
 const (
 	countedBytes = 17 << 20
-	ballastBytes = 24 << 20 // behind the volume's numbers, so that a mirror takes a while
+	ballastBytes = 24 << 20 // extra data in the volume, so that a mirror takes a while
 )
 
 // newCounter puts the machine, its volume and the copies into a directory.
@@ -237,7 +237,7 @@ func TestMonitorLeavesThePauseAlone(t *testing.T) {
 	c.advances(t, 0)
 }
 
-// An adopted root disk grows, and its holes do not show the image.
+// An adopted root disk grows to disk_mib. Its unallocated clusters read as zeros, not as the image.
 func TestAdopt(t *testing.T) {
 	b := newBench(t)
 	elsewhere, _ := require.Disk(t, 8<<20)

@@ -80,7 +80,7 @@ func (d *Driver) recoverCopy(ctx context.Context, c carrier) {
 	}
 }
 
-// undoCopy leaves the machine as it was before a copy, even if ctx has ended.
+// undoCopy resumes the guest and removes the mirrors of a copy, even if ctx has ended.
 func (d *Driver) undoCopy(ctx context.Context, c carrier, record copyRecord) error {
 	if c.copyStage() == untouched {
 		return nil
@@ -122,7 +122,7 @@ func (d *Driver) dropMirrors(ctx context.Context, c carrier) error {
 	})
 }
 
-// undo runs a cleanup step that is unnecessary once QEMU has exited.
+// undo runs a cleanup step, and ignores its error if QEMU has exited.
 func (d *Driver) undo(ctx context.Context, c carrier, step func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.Scaled(undoWait))
 	defer cancel()

@@ -48,7 +48,7 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 		return err
 	}
 	defer turn.Close()
-	if err := c.growRoot(ctx, described); err != nil { // it may be of an older generation, or restored
+	if err := c.growRoot(ctx, described); err != nil { // the disk may be restored, or from an older generation
 		return err
 	}
 	if err := d.spawn(ctx, c, described, accelerator, turn); err != nil {

@@ -55,7 +55,7 @@ func (d *Driver) adopt(ctx context.Context, c carrier, data driver.OwnData) erro
 	case data.Role == cluster.PartVariables:
 		return d.adoptVariables(ctx, c, data.Place.File)
 	}
-	return fmt.Errorf("%w: it has no place for a part of the kind %s", cluster.ErrInvalid, data.Role)
+	return fmt.Errorf("%w: it cannot use a part of the kind %s", cluster.ErrInvalid, data.Role)
 }
 
 // inspect reads the description of a machine that must exist.
@@ -69,7 +69,7 @@ func (c carrier) inspect() (described description, running bool, err error) {
 	return described, running, err
 }
 
-// adoptDisk replaces the root disk by one rename. The new disk is at least as large.
+// adoptDisk replaces the root disk atomically. It first grows the new disk to the old one's size.
 func (c carrier) adoptDisk(ctx context.Context, path string) error {
 	overlay, err := disk.IsOverlay(path)
 	if err != nil {
@@ -93,8 +93,8 @@ func (c carrier) adoptDisk(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	// An older release must fail to start the VM, rather than expose the image through the disk's
-	// holes.
+	// An older release would attach the image as a backing file, and the guest would read the
+	// image's data in unallocated clusters. Without the image, that release fails to start the VM.
 	return os.RemoveAll(c.File(baseFile))
 }
 
@@ -125,7 +125,7 @@ func (d *Driver) adoptVariables(ctx context.Context, c carrier, from storage.Fil
 	}
 	present, err := os.Stat(c.File(varsFile))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && present.Size() != size {
-		d.Logger.Warn("the UEFI variables are not restored, because they are for another firmware", "instance", c.ID)
+		d.Logger.Warn("the UEFI variables are not restored, because they belong to a different firmware build", "instance", c.ID)
 		return nil
 	} else if err != nil {
 		return err

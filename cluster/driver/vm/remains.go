@@ -43,7 +43,7 @@ func (d *Driver) Relinquish(ctx context.Context, id, _ string) ([]storage.Remain
 		return []storage.Remains{root}, nil
 	}
 	variables := storage.Remains{Role: cluster.PartVariables, Files: []storage.RemainingFile{{Path: c.File(varsFile), Kind: storage.RemainingRaw}}}
-	return []storage.Remains{variables, root}, nil // the disk last, because it decides
+	return []storage.Remains{variables, root}, nil // the disk is last, because a retry keeps nothing once it has moved
 }
 
 // Annex implements driver.Relinquisher.

@@ -19,11 +19,11 @@ import (
 //	machine.json  the machine; exists if and only if it was created
 //	base          its image, a hard or symbolic link
 //	disk.qcow2    its disk, an overlay on base; a machine that boots from a volume has neither,
-//	              and a restored disk stands alone, as its header says
+//	              and a restored disk has no backing file
 //	seed.iso      its NoCloud seed
 //	vars.fd       its UEFI variables
 //	internal-error, guest-panicked  exists if the last QEMU was ended in that run state
-//	copy          what a copy of its disks may have done to the running QEMU
+//	copy          the stage of a running copy of its disks, for cleanup after a crash
 //	qmp, attend, console, agent  sockets of the QEMU that was started last
 //
 // It also has the files of QEMU's shim.
@@ -36,7 +36,7 @@ type description struct {
 	Name       string           `json:"name"`
 	VCPUs      cluster.CPU      `json:"vcpus"`
 	MemoryMiB  int64            `json:"memory_mib"`
-	DiskMiB    int64            `json:"disk_mib,omitempty"` // least size of the root disk at a start
+	DiskMiB    int64            `json:"disk_mib,omitempty"` // minimum size of the root disk, applied at each start
 	Pids       int64            `json:"pids"`
 	Firmware   cluster.Firmware `json:"firmware"`
 	// format of the image; empty if the machine boots from its first volume
@@ -46,7 +46,7 @@ type description struct {
 	Volumes []driver.Volume `json:"volumes,omitempty"`
 	Secrets string          `json:"secrets,omitempty"` // their directory
 
-	GuestAgent bool `json:"guest_agent,omitempty"` // the machine has a port for it
+	GuestAgent bool `json:"guest_agent,omitempty"` // the machine has a port for the guest agent
 }
 
 // threads is how many processors the guest sees.

@@ -29,10 +29,10 @@ func (t *Trash) DiscardVolume(ctx context.Context, id, deletion string, keep tim
 	case err == nil:
 		err = t.takeVolume(newEntry(deletion, keep), filepath.Dir(cmp.Or(place.Directory, place.File.Path)))
 	case errors.Is(err, cluster.ErrNotFound):
-		err = t.volumes.Delete(ctx, id) // a directory without content
+		err = t.volumes.Delete(ctx, id) // its directory may exist without content
 	}
 	if isFull(err) {
-		t.logger.Warn("the disk is full, so a deleted volume is erased at once", "volume", id)
+		t.logger.Warn("the disk is full; erasing a deleted volume immediately", "volume", id)
 		return false, t.volumes.Delete(ctx, id)
 	}
 	t.mu.Lock()
@@ -120,8 +120,8 @@ func (t *Trash) fill(ctx context.Context, e *entry, d cluster.Deletion, remains 
 	if err := statefile.WriteJSON(filepath.Join(t.path(e), recordFile), d, true); err != nil {
 		return err
 	}
-	// The file system's journal commits in order, so the driver's removal of the rest cannot
-	// overtake the renames.
+	// The file system's journal commits in order, so the renames become durable before the driver's
+	// removal of the instance does.
 	for k, r := range remains {
 		part := filepath.Join(t.path(e), ids[k])
 		err := moveInto(resolve(part), r.Files)
@@ -153,7 +153,8 @@ func moveInto(part string, files []storage.RemainingFile) error {
 	return nil
 }
 
-// moveToAnnex creates the symbolic link first, so that the trash knows everything in the annex.
+// moveToAnnex creates the symbolic link first, so that a crash leaves no untracked data in the
+// annex.
 func moveToAnnex(ctx context.Context, part, name string, files []storage.RemainingFile, annex Annex) error {
 	directory, err := annex(ctx)
 	if err != nil {

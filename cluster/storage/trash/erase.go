@@ -50,7 +50,7 @@ func (t *Trash) Run(ctx context.Context, evicted func()) {
 	}
 }
 
-// expire removes the entries that have expired, and reports whether there are no others.
+// expire removes the entries that have expired, and reports whether the trash is then empty.
 func (t *Trash) expire(now time.Time) (empty bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -88,8 +88,8 @@ func (t *Trash) evict(path string) bool {
 	return true
 }
 
-// sweep erases all debris, and reports whether there was any. In the background it does not wait
-// for that, so that a large tree does not delay the checks of the free space.
+// sweep erases all debris, and reports whether there was any. If background is set, it returns
+// without waiting, so that a large tree does not delay the checks of the free space.
 func (t *Trash) sweep(ctx context.Context, background bool) (found bool) {
 	t.mu.Lock()
 	found = len(t.debris) > 0

@@ -169,7 +169,7 @@ func (t *Trash) diskOf(e *entry) fileSystem {
 	return fileSystem{deviceOf(path), path}
 }
 
-// deviceOf is zero if the path does not exist.
+// deviceOf returns the device of a path, or zero if the path does not exist.
 func deviceOf(path string) uint64 {
 	var stat unix.Stat_t
 	_ = unix.Stat(path, &stat)

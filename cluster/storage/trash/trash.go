@@ -30,7 +30,7 @@ import (
 //	ID.DELETED.EXPIRES/               a volume's directory, as it was
 //	ID.DELETED.EXPIRES/deletion.json  or an instance, and the list of its parts
 //	ID.DELETED.EXPIRES/0, 1, …        its parts; a symbolic link if one is on another file system
-//	ID.DELETED.EXPIRES.evicted/       erased early; it stays, empty, so that controllers learn of it
+//	ID.DELETED.EXPIRES.evicted/       erased early; the empty directory stays, so that controllers learn of it
 //	ID.DELETED.EXPIRES.gone/          being erased
 //
 // A nil Trash holds nothing.
@@ -46,7 +46,7 @@ type Trash struct {
 	mu         sync.Mutex
 	entries    map[string]*entry // by id
 	byInstance map[string]*entry // the newest of each
-	debris     []string          // names of the directories that have files to erase
+	debris     []string          // names of the directories that are waiting to be erased
 	unreported bool              // an entry was evicted
 }
 
@@ -55,7 +55,7 @@ type entry struct {
 	deleted, expires time.Time
 	evicted          bool
 	instance         string
-	image            string     // the digest of the cached image that its disk only links to
+	image            string     // the digest of the cached image that its disk has a symbolic link to
 	disk             fileSystem // holds its data
 	holds            int        // calls that are filling or restoring it
 }
@@ -141,8 +141,8 @@ func (t *Trash) index(e *entry) {
 	t.poke()
 }
 
-// linksToBase reports whether the base of a disk is a symbolic link, because the cache of images is
-// on another file system than its instance was.
+// linksToBase reports whether the base of a disk is a symbolic link. That happens if the image
+// cache and the instance were on different file systems.
 func (t *Trash) linksToBase(e *entry, parts []cluster.Part) bool {
 	for _, part := range parts {
 		for _, kind := range []storage.RemainingKind{storage.RemainingQcow2Base, storage.RemainingRawBase} {
@@ -195,7 +195,7 @@ func (t *Trash) OfInstance(instance string) (cluster.Deletion, bool) {
 	return d, err == nil
 }
 
-// Evicted lists the deletions that were erased to make room, until they would have expired.
+// Evicted lists the deletions that were erased to make room. Each stays listed until its expiry.
 func (t *Trash) Evicted() (ids []string) {
 	if t == nil {
 		return nil
@@ -275,7 +275,7 @@ func (t *Trash) Purge(ids ...string) (err error) {
 	return cluster.Wrap(err, "purge deleted data")
 }
 
-// remove turns an entry into debris. t.mu is held.
+// remove drops an entry, and queues its directory for erasing. t.mu is held.
 func (t *Trash) remove(e *entry) error {
 	if err := t.condemn(t.path(e), e.name()+goneSuffix); err != nil {
 		return err
@@ -302,7 +302,7 @@ func (t *Trash) condemn(directory, name string) error {
 	return err
 }
 
-// Count returns how many deletions the trash in a directory of volumes has.
+// Count returns the number of deletions in the trash of a volumes directory.
 func Count(volumes string) (count int) {
 	found, _ := os.ReadDir(filepath.Join(volumes, "."+area)) // a missing one is empty
 	for _, one := range found {

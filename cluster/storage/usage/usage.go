@@ -32,7 +32,7 @@ func Allocated(directory string) int64 {
 	return tree.Allocated
 }
 
-// Tree is what a directory tree holds.
+// Tree holds the statistics of a directory tree.
 type Tree struct {
 	Bytes     int64 // of regular files, once for each name, as restic counts
 	Written   int64 // the same without holes
@@ -44,8 +44,8 @@ type Tree struct {
 	visit Visit
 }
 
-// Visit is called for each entry of a tree: name in the open directory, whose path in the tree is
-// prefix.
+// Visit is called for each entry of a tree. directory is the descriptor of the entry's parent, and
+// prefix is the parent's path in the tree.
 type Visit func(directory int, prefix, name string, stat *unix.Stat_t)
 
 // Measure walks a tree that may be changing. It follows no link, and its memory does not grow with
