@@ -21,7 +21,7 @@ import (
 // data moves between nodes.
 const Host = "ciao"
 
-// Progress takes the bytes that are done, and their total. It may be nil.
+// Progress receives the number of bytes processed, and the total. It may be nil.
 type Progress func(done, total int64)
 
 // Directory is a tree to back up.
@@ -40,7 +40,7 @@ type Directory struct {
 type Saved struct {
 	ID       string
 	Bytes    int64 // the sum of its files' sizes
-	Stored   int64 // what it added to the repository; before restic 0.17, without compression
+	Stored   int64 // bytes added to the repository; before restic 0.17, without compression
 	Warnings []string
 }
 
@@ -132,7 +132,7 @@ func (r *Repository) backup(ctx context.Context, c command, total int64, tags []
 		return last != before
 	}
 	if err = r.run(ctx, c); err == nil && saved.ID == "" {
-		err = fmt.Errorf("%w: it has not reported a snapshot; try again", ErrFailed)
+		err = fmt.Errorf("%w: it did not report a snapshot; try again", ErrFailed)
 	}
 	return saved, err
 }

@@ -26,7 +26,7 @@ type caches struct {
 	users     map[string]int
 }
 
-// use returns the directory that restic gets, which stays until release is called.
+// use returns restic's cache directory, which is not removed until release is called.
 func (c *caches) use(name string) (directory string, release func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,8 +90,8 @@ func (r *Runner) Tidy(all bool) {
 	}
 }
 
-// fullID completes the eight digits that restic prints before 0.15, which become ambiguous in a
-// large repository. restic has just cached the snapshot.
+// fullID expands the short id that restic prints before 0.15, which can be ambiguous in a large
+// repository. It finds the full id in the cache, where restic has just stored the snapshot.
 func (r *Repository) fullID(short string) string {
 	found, _ := filepath.Glob(filepath.Join(r.runner.caches.directory, r.cache, "restic", "*", "snapshots", short[:2], short+"*"))
 	if len(found) == 1 && validID(filepath.Base(found[0])) {

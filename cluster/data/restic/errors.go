@@ -38,14 +38,14 @@ func withCause(class error, text string, cause cluster.Cause) error {
 	return fmt.Errorf("%w", cluster.WithCause(fmt.Errorf("%w: %s", class, text), cause))
 }
 
-// symptom is a cause that restic shows only as text. Before 0.17 it has one exit code for nearly
-// all failures, and no version has codes for S3 or for damage.
+// symptom is a cause of failure that restic may report only as text. Before 0.17 it has one exit
+// code for nearly all failures, and no version has codes for S3 or for damage.
 type symptom struct {
 	cause   error
 	remedy  string
 	code    int      // since 0.17.1
 	phrases []string // in lower case
-	final   bool     // restic would retry in vain
+	final   bool     // retrying cannot help
 	unsure  bool     // an outage has the same effect
 }
 
@@ -81,8 +81,8 @@ var symptoms = []symptom{
 
 const damage = "data in the repository is missing or corrupt; use another backup"
 
-// outages are phrases of requests that failed on their way. Data that restic could not load is not
-// damaged.
+// outages are phrases that indicate a network or server failure. Data that restic could not load
+// during one does not count as damaged.
 var outages = []string{
 	"connection re", "connection closed", "broken pipe", "timeout", "proxyconnect", "bad gateway", "internal error", "internal server error", "unavailable", "request rate", " eof",
 }
@@ -96,8 +96,8 @@ type diagnosis struct {
 
 	mu          sync.Mutex
 	seen        []*symptom
-	outage      bool   // a request has failed on its way
-	last        string // the most telling line
+	outage      bool   // a request failed in the network or the server
+	last        string // the most informative line
 	unreachable error
 }
 
@@ -131,7 +131,7 @@ func (d *diagnosis) take(raw []byte) {
 			if !slices.Contains(d.seen, s) {
 				d.seen = append(d.seen, s)
 			}
-			// Locks and snapshots come and go while others work.
+			// Other runs create and remove locks and snapshots, so only missing data is conclusive.
 			if s.final && retry && (!s.unsure || has("load(<data/") && !outage) {
 				d.stop(s.err())
 			}
@@ -142,7 +142,7 @@ func (d *diagnosis) take(raw []byte) {
 
 func (s *symptom) err() error { return fmt.Errorf("%w: %s", s.cause, s.remedy) }
 
-// unconnected takes the reason why the proxy has not made a connection.
+// unconnected records why the proxy failed to connect.
 func (d *diagnosis) unconnected(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -177,7 +177,7 @@ func (d *diagnosis) explain(err error) error {
 	return cmp.Or(d.unreachable, d.failure(exit.String()))
 }
 
-// stalled returns the error of a run that the watchdog ends.
+// stalled returns the error of a run that the watchdog stops.
 func (d *diagnosis) stalled(v verdict) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -199,7 +199,7 @@ func (d *diagnosis) failure(status string) error {
 
 const maxExcerpt = 200
 
-// excerpt returns the printable end of a text that a server may have written, without secrets.
+// excerpt returns the tail of an untrusted text, without secrets and unprintable characters.
 func (r *Repository) excerpt(text string) string {
 	access := r.settings.Access
 	for _, secret := range []string{access.SessionToken, access.SecretAccessKey, access.Password, access.AccessKeyID} {

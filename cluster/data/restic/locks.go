@@ -16,17 +16,16 @@ import (
 )
 
 // restic removes a lock that is 30 minutes old, or that names its own host and a process that does
-// not exist. Processes mean nothing across sandboxes, so each run gets a host name of its own:
+// not exist. Process ids are meaningless across sandboxes, so each run gets a unique host name:
 //
 //	ciao-REPOSITORY-MACHINE-RUN
 //
 // To remove the lock of a run that has ended, `restic unlock` runs under that name, and cannot see
-// any process. Unlike --remove-all, this cannot hit a lock that somebody takes meanwhile.
+// any process. Unlike --remove-all, this cannot remove a lock that another run takes meanwhile.
 
 const (
 	resticStale = 30 * time.Minute
-	// A task that the controller has given up ends within its lease, even on a node that is cut
-	// off.
+	// An abandoned task ends within its lease, even on a partitioned node.
 	abandonedAfter = task.Lease + 10*time.Second
 
 	unlockLimit = 10 * time.Second
@@ -35,7 +34,7 @@ const (
 )
 
 // identify returns the name of a runner's machine, and keeps it in the runner's directory. If that
-// fails, its locks count as another machine's after a restart, which only takes longer.
+// fails, its locks count as another machine's after a restart, which only delays their removal.
 func identify(directory string) string {
 	file := filepath.Join(directory, "machine")
 	kept, err := os.ReadFile(file)
@@ -47,7 +46,7 @@ func identify(directory string) string {
 	return digest(string(kept), 6)
 }
 
-// owner begins the host names of all runs for the repository's row, on any machine.
+// owner returns the host name prefix of all runs for this cluster.Repository, on any machine.
 func (r *Repository) owner() string { return "ciao-" + digest(r.settings.ID, 6) + "-" }
 
 func (r *Repository) newHostname() string {
@@ -64,7 +63,7 @@ func (r *Repository) attemptAndUnlock(ctx context.Context, c command) error {
 	if c.access >= appends && errors.As(err, new(killed)) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.runner.scaled(unlockLimit))
 		defer cancel()
-		_ = r.unlock(ctx, c.hostname) // otherwise the next command that meets the lock removes it
+		_ = r.unlock(ctx, c.hostname) // otherwise the next command that the lock blocks removes it
 	}
 	return err
 }
@@ -80,8 +79,8 @@ type lock struct {
 	Hostname  string
 }
 
-// staleAt returns from when a lock that was in the way of a command counts as stale. ok is false if
-// its holder may be alive.
+// staleAt returns the time at which a conflicting lock becomes stale. ok is false if its holder may
+// be alive.
 func (r *Repository) staleAt(l lock, began time.Time) (at time.Time, ok bool) {
 	fields := strings.Split(l.Hostname, "-")
 	ours := len(fields) == 4 && fields[0] == "ciao" && hexadecimal.MatchString(fields[1]+fields[2]+fields[3]) && len(l.Hostname) < 64

@@ -11,13 +11,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
-// minHoles is the size of holes that is worth a warning, if they are also a tenth of the files.
+// Holes cause a warning if they total at least minHoles, and a tenth of the files' size.
 const minHoles = 64 << 20
 
-// losses finds what a restore of a tree would not bring back as it is.
+// losses collects the files that a restore would not reproduce exactly.
 type losses struct {
 	links      loss // restic keeps their targets as JSON strings
-	attributes loss // as it does their names; and its sandbox hides those of the namespace trusted
+	attributes loss // their names are JSON strings too, and the sandbox hides trusted.*
 	buffer     []byte
 }
 
@@ -54,7 +54,7 @@ func (l *losses) visit(directory int, prefix, name string, stat *unix.Stat_t) {
 	}
 }
 
-// warnings describes the losses with a minor version of restic.
+// warnings describes the losses for the given minor version of restic.
 func (l *losses) warnings(tree usage.Tree, minor int64) (all []string) {
 	if l.links.count > 0 && minor < 17 {
 		all = append(all, fmt.Sprintf("restic before 0.17 may alter symbolic links whose target is not UTF-8, such as %.100q (%d in all)", l.links.first, l.links.count))

@@ -38,8 +38,8 @@ func (s Snapshot) Tag(key string) string {
 // Listing is the content of a repository.
 type Listing struct {
 	Snapshots []Snapshot // those of Host, the oldest first
-	// Unreadable counts the snapshots that restic could not load. Unless it is zero, conclude
-	// nothing from the absence of a snapshot.
+	// Unreadable counts the snapshots that restic could not load. Unless it is zero, a snapshot
+	// that is not listed may still exist.
 	Unreadable int
 }
 

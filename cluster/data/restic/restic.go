@@ -1,7 +1,7 @@
-// Package restic runs restic 0.14 or newer in a sandbox. Every command ends: a watchdog stops one
-// that makes no progress. A failure is one error with its cause and remedy, and without secrets.
-// Locks of killed runs are removed, and those of live ones respected. Commands that only read take
-// no lock, so they work on a full or read-only repository. Start reading at [Runner.Open].
+// Package restic runs restic 0.14 or newer in a sandbox. A watchdog stops any command that makes no
+// progress. A failure is one error with its cause and remedy, and without secrets. Locks of killed
+// runs are removed, and those of live ones respected. Commands that only read take no lock, so they
+// work on a full or read-only repository. Start reading at [Runner.Open].
 package restic
 
 import (
@@ -61,7 +61,7 @@ func New(config Config) *Runner {
 	}
 }
 
-// Available returns an error unless the machine has restic, and what its sandbox needs.
+// Available returns an error unless the machine has restic and the sandbox's programs.
 func Available() error { return sandbox.Available("restic") }
 
 func (r *Runner) scaled(d time.Duration) time.Duration {
@@ -95,7 +95,7 @@ type Repository struct {
 	cache    string // the name of its cache, which no other tenant shares
 }
 
-// Open checks a repository's settings. It does not reach the repository.
+// Open checks a repository's settings. It does not contact the repository.
 func (r *Runner) Open(tenant string, settings task.Repository) (*Repository, error) {
 	parsed, err := address.Parse(settings.Address, settings.Trusted)
 	access := settings.Access
@@ -124,8 +124,8 @@ func (r *Repository) Ping(ctx context.Context) error {
 	return r.run(ctx, command{args: []string{"cat", "config"}, stall: pingLimit})
 }
 
-// Init creates the repository unless one exists, which the password must then open. Of a
-// directory's path, it creates only the last component.
+// Init creates the repository. If one exists, Init checks the password instead. For a directory,
+// the parent must exist.
 func (r *Repository) Init(ctx context.Context) (created bool, err error) {
 	if err := r.Ping(ctx); !errors.Is(err, ErrNoRepository) || r.settings.ReadOnly {
 		return false, err

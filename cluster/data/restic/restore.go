@@ -46,7 +46,7 @@ func (r *Repository) Dump(ctx context.Context, id, name string, limit int64, w i
 	return r.run(ctx, command{args: []string{"dump", id, "/" + name}, output: limited(w, limit, tooMuch)})
 }
 
-// Read passes a file in a snapshot's root to a function, which reads it to its end. It fails unless
+// Read streams a file in a snapshot's root to read, which must consume all of it. It fails unless
 // the file has exactly size bytes.
 func (r *Repository) Read(ctx context.Context, id, name string, size int64, progress Progress, read func(context.Context, io.Reader) error) error {
 	if err := checkID(id); err != nil {
@@ -122,9 +122,8 @@ func (r *Runner) Sparse(ctx context.Context) bool {
 	return minor >= 15
 }
 
-// Restore creates a directory from a snapshot that anybody may have written. The result has no
-// devices, and restic has checked the hash of all its data, but not synced it. After an error,
-// nothing is left.
+// Restore creates a directory from an untrusted snapshot. The result has no devices, and restic has
+// checked the hash of all its data, but not synced it. After an error, nothing is left.
 func (r *Repository) Restore(ctx context.Context, id string, to Target, progress Progress) error {
 	if err := checkID(id); err != nil {
 		return err
@@ -139,7 +138,7 @@ func (r *Repository) Restore(ctx context.Context, id string, to Target, progress
 	c := command{
 		args:    []string{"restore", id, "--target", restorePath},
 		mounts:  []sandbox.Mount{{Source: scratch, Target: restorePath, Writable: true}},
-		refuse:  []string{"fallocate"}, // a false size would fill the disk in an instant
+		refuse:  []string{"fallocate"}, // a forged size would fill the disk instantly
 		poll:    g.poll,
 		problem: g.take,
 	}
@@ -170,7 +169,8 @@ func (r *Repository) Restore(ctx context.Context, id string, to Target, progress
 	return os.Rename(restored, to.Path)
 }
 
-// growth follows a restore by walking its files, because restic reports nothing before 0.16.
+// growth tracks a restore's progress by walking its files, because restic reports nothing before
+// 0.16.
 type growth struct {
 	directory string
 	limit     int64

@@ -30,7 +30,7 @@ const (
 )
 
 const (
-	memoryMiB  = 4096 // the index of some ten terabytes
+	memoryMiB  = 4096 // enough for the index of about ten terabytes
 	processors = 4    // each costs memory, and is taken from instances
 )
 
@@ -53,12 +53,12 @@ type command struct {
 	refuse    []string      // system calls
 	hostname  string        // see locks.go
 	stall     time.Duration // zero is stallLimit
-	impatient bool          // it fails with its first failed request
+	impatient bool          // fail at the first failed request, without retries
 
 	// input writes the standard input. It is called again if a stale lock stopped an attempt.
 	input func(context.Context, io.Writer) error
-	// output takes the standard output. Without it, lines does. The caller watches a file's
-	// progress.
+	// output receives the standard output; if it is nil, lines does. If it is a file, the caller
+	// reports progress through poll.
 	output io.Writer
 	// lines takes each line of the standard output, and reports whether it shows progress.
 	lines func([]byte) bool
@@ -68,8 +68,8 @@ type command struct {
 	poll func() (bool, error)
 }
 
-// Writable checks what can be known without running restic: that the repository is not read-only,
-// and that its directory is mounted.
+// Writable checks, without opening the repository, that it is not read-only, and that its directory
+// is mounted.
 func (r *Repository) Writable(ctx context.Context) error { return r.admit(ctx, appends) }
 
 func (r *Repository) admit(ctx context.Context, wanted access) error {
@@ -82,7 +82,7 @@ func (r *Repository) admit(ctx context.Context, wanted access) error {
 	return r.onMount(ctx, r.findDirectory)
 }
 
-// run runs a command, and removes the stale locks that are in its way.
+// run runs a command, and removes the stale locks that block it.
 func (r *Repository) run(ctx context.Context, c command) error {
 	if err := r.admit(ctx, c.access); err != nil {
 		return err
@@ -188,10 +188,10 @@ func (r *Repository) program(c command, cache string) sandbox.Command {
 	return program
 }
 
-// connect leads a program to the S3 server.
+// connect routes a program to the S3 server through the proxy.
 func (r *Repository) connect(program *sandbox.Command, way *proxy.Proxy) (err error) {
 	access, seen := r.settings.Access, r.address
-	if seen.Loopback() { // Go asks no proxy for such a host, so restic gets the proxy's port instead
+	if seen.Loopback() { // Go bypasses proxies for such a host, so restic gets the proxy's port instead
 		seen.Port = netip.MustParseAddrPort(sandbox.Loopback).Port()
 	}
 	program.Serve = way.Serve
@@ -211,7 +211,7 @@ func (r *Repository) connect(program *sandbox.Command, way *proxy.Proxy) (err er
 		return cluster.DiskFull(r.runner.config.Directory, statefile.Write(source, []byte(content), true))
 	}
 	if access.CA != "" {
-		// Unlike --cacert, this leaves the system's directories of certificates in use.
+		// Unlike --cacert, this keeps the system's CA certificates trusted.
 		program.Environment = append(program.Environment, "SSL_CERT_FILE=/etc/repository.pem")
 		err = provide("/etc/repository.pem", access.CA)
 	}

@@ -10,18 +10,17 @@ import (
 
 const (
 	// stallLimit is longer than the 90 s after which restic closes an idle connection, so an open
-	// connection that is silent for so long waits for the server.
+	// connection that is silent for this long is waiting for the server.
 	stallLimit = 2 * time.Minute
 	// pingLimit is for commands that a user waits for, and that never idle.
 	pingLimit = 30 * time.Second
 	// restic may compute, or read a directory, for this many stall limits without a sign of
 	// progress.
 	quietFactor = 15
-	// Traffic counts as progress in these units, so a server cannot keep a command alive by
-	// dripping.
+	// Traffic counts as progress in these units, so a server cannot keep a command alive with a
+	// trickle of bytes.
 	trafficUnit = 1 << 20
-	// restic retries a failed request for up to 15 minutes. This many failures are more than bad
-	// luck.
+	// restic retries a failed request for up to 15 minutes. This many failures are not transient.
 	manyFailures = 5
 
 	watchEvery = 100 * time.Millisecond
@@ -70,7 +69,7 @@ func (w *watchdog) fail() {
 	w.failed++
 }
 
-// check takes the proxy's counters.
+// check judges the command's progress, given the proxy's counters.
 func (w *watchdog) check(now time.Time, bytes, connections int64) verdict {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -25,7 +25,7 @@ const (
 	maxManifest  = 4 << 20
 
 	backupTag    = "backup" // its id
-	ownerTag     = "owner"  // the start of the id of the repository's row
+	ownerTag     = "owner"  // a prefix of the cluster.Repository's id
 	partTag      = "part"   // a cluster.PartRole, or manifestPart
 	manifestPart = "manifest"
 )
@@ -45,7 +45,7 @@ func (j job) backup(ctx context.Context, request task.Backup) (_ task.Result, er
 	if !cluster.ValidID(request.Manifest.ID) {
 		return task.Result{}, fmt.Errorf("%w: the backup has no valid id", cluster.ErrInvalid)
 	}
-	if err := repository.Writable(ctx); err != nil { // before any instance is paused in vain
+	if err := repository.Writable(ctx); err != nil { // fail before any instance is paused
 		return task.Result{}, err
 	}
 	staged, err := j.stageBackup(ctx, request.Manifest.ID, request.Capture)
@@ -73,7 +73,7 @@ func (j job) backup(ctx context.Context, request task.Backup) (_ task.Result, er
 	return result, nil
 }
 
-// upload is a backup on its way to the repository.
+// upload is the state of a backup's upload.
 type upload struct {
 	job
 	to      *restic.Repository
@@ -165,9 +165,9 @@ func describePart(part cluster.Part) string {
 	return fmt.Sprintf("VOLUME %.100q", part.Target)
 }
 
-// fetchBackup restores a part of a backup into an empty directory, in the layout of a volume.
-// Anybody may have written the backup, so it must have exactly part.Bytes, and cannot fill the
-// node.
+// fetchBackup restores a part of a backup into an empty directory, in the layout of a volume. The
+// backup is untrusted input, so its size must equal part.Bytes, and the download aborts before it
+// fills the disk.
 func (j job) fetchBackup(ctx context.Context, from task.Repository, part cluster.Part, directory string) error {
 	repository, err := j.repository(from)
 	if err != nil {

@@ -192,7 +192,7 @@ func TestFailedBackupIsNotListed(t *testing.T) {
 	}
 	free()
 
-	// Neither a user's snapshot nor the unfinished backup of another row is ours to remove.
+	// Pruning must keep a user's own snapshot, and another cluster.Repository's unfinished backup.
 	restictest.Run(t, n.repository.Address, "backup", "--host", restic.Host, n.places[0])
 	repository, err := n.job("").repository(n.repository)
 	require.NoError(t, err)

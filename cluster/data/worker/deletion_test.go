@@ -30,7 +30,7 @@ func (n *captureNode) withTrash(content []byte) string {
 	return deletion
 }
 
-// A full disk can interrupt a commit, and then makes the trash erase all that it has.
+// A full disk can interrupt a commit, and then make the trash evict the deletion.
 func TestInterruptedUndeleteOutlivesTheTrash(t *testing.T) {
 	n := newCaptureNode(t, t.TempDir())
 	deletion := n.withTrash([]byte("precious"))

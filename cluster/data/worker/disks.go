@@ -17,7 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
 
-// captureDisks is capture for a VM, or for a disk that no instance has. It syncs no copy.
+// captureDisks is capture for a VM, or for a detached disk. It does not sync the copies.
 func (j job) captureDisks(ctx context.Context, what task.Capture, held []driver.Held, to destination, own ...driver.OwnData) ([]copied, task.Result, error) {
 	c := diskCapture{job: j, what: what}
 	if len(held) > 1 {
@@ -38,11 +38,11 @@ func (j job) captureDisks(ctx context.Context, what task.Capture, held []driver.
 	return c.copies, c.result, nil
 }
 
-// diskCapture is a call of captureDisks.
+// diskCapture is the state of one captureDisks call.
 type diskCapture struct {
 	job
 	what task.Capture
-	vm   driver.Held // zero if no instance has the disks
+	vm   driver.Held // zero if the disks are detached
 
 	copies []copied
 	files  []driver.DiskCopy // for the copies on the node
@@ -116,7 +116,7 @@ func (c *diskCapture) run(ctx context.Context, id string) error {
 	return err
 }
 
-// copyFiles makes the copies on the node, and calls instant at the moment whose data they have.
+// copyFiles makes the copies on the node, and calls instant at the point in time that they capture.
 func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Context) error) error {
 	options := c.what.Options[c.vm.ID]
 	copies := driver.DiskCopies{
@@ -133,7 +133,8 @@ func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Contex
 		copies.Pausing = c.vm.Guard.SuspendChecks
 	}
 	write := func(ctx context.Context) (err error) {
-		// The volumes of a VM that does not run need no driver, which may have failed to create it.
+		// A stopped VM's volumes are copied without its driver, which may have failed to create the
+		// VM.
 		if copier, ok := c.vm.Driver.(driver.DiskCopier); ok && (c.vm.Running || c.what.Instance != "") {
 			c.result.Pause, err = copier.CopyDisks(ctx, c.vm.ID, copies)
 			return err
@@ -174,7 +175,7 @@ func (j job) dropClones(ctx context.Context, id string) error {
 }
 
 // stageCeph prepares the next content of part.Volume in Ceph from a file, or from the clone part.ID
-// if from is zero. Call dropClones for the restore in the end.
+// if from is zero. Call dropClones for the restore afterwards.
 func (j job) stageCeph(ctx context.Context, restore string, part cluster.Part, from storage.File) error {
 	remote, err := j.ceph()
 	if err != nil {
@@ -184,7 +185,7 @@ func (j job) stageCeph(ctx context.Context, restore string, part cluster.Part, f
 	return remote.Stage(ctx, restore, volume, storage.Place{File: from, RBD: storage.RBD{Image: part.ID}})
 }
 
-// commitCeph replaces or creates part.Volume with what stageCeph has prepared.
+// commitCeph replaces or creates part.Volume with the image that stageCeph has prepared.
 func (j job) commitCeph(ctx context.Context, restore string, part cluster.Part) error {
 	remote, err := j.ceph()
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package disk copies, converts and streams the disks of VMs that are files of the node. Nobody may
-// write to a source meanwhile. A disk's header never leads to another file, because the QEMU that
-// wrote it runs a tenant's guest. Start reading at [Convert] and [Export].
+// Package disk copies, converts and streams VM disks that are stored in local files. A source must
+// not be written to meanwhile. File names in a disk's header are never followed, because the QEMU
+// that wrote the header runs a tenant's guest. Start reading at [Convert] and [Export].
 package disk
 
 import (
@@ -60,7 +60,7 @@ func Convert(ctx context.Context, from, backing storage.File, to string) error {
 	return run(ctx, nil, "convert", "-q", "-O", "qcow2", "--", source, to)
 }
 
-// Copy is Convert for a standalone disk. It shares blocks if the file system can.
+// Copy is Convert for a standalone disk. It uses a reflink if the file system supports that.
 func Copy(ctx context.Context, from storage.File, to string) error {
 	if _, err := filename(from, storage.File{}); err != nil {
 		return err
@@ -118,7 +118,7 @@ func replace(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 }
 
-// filename describes a disk to qemu-img, with every file that it may open.
+// filename returns a json: pseudo-filename that lists every file that qemu-img may open.
 func filename(file, backing storage.File) (string, error) {
 	top, err := node(file, backing)
 	if err != nil {

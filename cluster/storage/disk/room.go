@@ -56,8 +56,8 @@ func MeasureStream(r io.Reader) (size int64, err error) {
 	}
 }
 
-// WhileRoom calls write, and cancels it before it fills the file system of a directory. The error
-// is then ErrNoRoom.
+// WhileRoom calls write, and cancels it with ErrNoRoom before it fills the file system of a
+// directory.
 func WhileRoom(ctx context.Context, directory string, write func(context.Context) error) error {
 	if err := CheckRoom(directory, 0); err != nil {
 		return err
@@ -81,8 +81,8 @@ func WhileRoom(ctx context.Context, directory string, write func(context.Context
 	return err
 }
 
-// CheckRoom returns ErrNoRoom unless a directory's file system has so many bytes beside the
-// reserve, and some inodes.
+// CheckRoom returns ErrNoRoom unless a directory's file system has the given number of bytes free
+// in addition to its reserve, and some free inodes.
 func CheckRoom(directory string, bytes int64) error {
 	var s syscall.Statfs_t
 	if syscall.Statfs(directory, &s) != nil {

@@ -41,9 +41,9 @@ type Address struct {
 }
 
 // Parse checks an address. Only a trusted one, which an operator chose, may be a directory, use
-// plain HTTP or name the machine itself. The node's proxy checks where other hosts lead. Errors
-// have the class cluster.ErrInvalid or cluster.ErrPermission, and never repeat the text, which may
-// hold a password.
+// plain HTTP or name the machine itself. The node's proxy checks the addresses that other hosts
+// resolve to. Errors have the class cluster.ErrInvalid or cluster.ErrPermission, and never repeat
+// the text, which may hold a password.
 func Parse(text string, trusted bool) (Address, error) {
 	switch {
 	case len(text) > maxLength:

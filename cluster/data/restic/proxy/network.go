@@ -26,8 +26,8 @@ const (
 	maxDials      = 4
 )
 
-// Network says how a machine reaches servers. Its zero value uses the namespace of this process.
-// That is right for isolated nodes too, whose own namespaces reach only the control plane.
+// Network configures how a machine connects to servers. Its zero value uses the namespace of this
+// process. That is right for isolated nodes too, whose own namespaces reach only the control plane.
 type Network struct {
 	Blocked, Allowed []netip.Prefix // network.blocked and network.allowed of the cluster file
 
@@ -71,7 +71,7 @@ func (n Network) links() (prefixes []netip.Prefix, err error) {
 	return prefixes, err
 }
 
-// connect dials one of a host's permitted addresses. Errors name none of them.
+// connect dials one of a host's permitted addresses. Errors do not reveal those addresses.
 func (p *Proxy) connect(ctx context.Context, host string) (net.Conn, error) {
 	found, err := p.Network.lookup(ctx, host)
 	if err != nil || len(found) == 0 {

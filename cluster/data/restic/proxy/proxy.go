@@ -1,7 +1,7 @@
-// Package proxy is restic's only way out of its sandbox. It connects to nothing but the server of
-// one repository, and for a tenant's repository to no address that the tenant's instances could not
-// reach. It resolves a name once for each connection, and dials the address that it has checked.
-// Start reading at [Proxy].
+// Package proxy is restic's only network access from its sandbox. It connects only to the server of
+// one repository. For a tenant's repository, it also refuses addresses that the tenant's instances
+// could not reach. It resolves a name once for each connection, and dials the address that it has
+// checked. Start reading at [Proxy].
 package proxy
 
 import (
@@ -34,8 +34,8 @@ type Proxy struct {
 	Address  address.Address
 	Trusted  bool
 	Machines []netip.Addr
-	// Failed gets the reason of each connection that is not made, before restic sees it closed:
-	// ErrRefused or ErrUnreachable.
+	// Failed receives ErrRefused or ErrUnreachable for each failed connection, before restic sees
+	// the connection close.
 	Failed func(error)
 
 	bytes, open atomic.Int64
@@ -73,8 +73,8 @@ func (p *Proxy) Serve(listener net.Listener) {
 }
 
 // serve handles one connection. Go sends CONNECT only for HTTPS to another host. Other connections,
-// which only operators can ask for, go to the server as they are: it must accept the absolute URLs
-// that clients send to a proxy (RFC 9112, section 3.2.2).
+// which only operators can ask for, are relayed unchanged, so the server must accept the absolute
+// URLs that clients send to a proxy (RFC 9112, section 3.2.2).
 func (p *Proxy) serve(ctx context.Context, client net.Conn) error {
 	host, tunnel := p.Address.Host, !p.Address.Plain && !p.Address.Loopback()
 	if tunnel {
@@ -119,8 +119,9 @@ func (p *Proxy) relay(to, from net.Conn) {
 // amazon matches the endpoints of Amazon S3, but not the names of buckets there.
 var amazon = lazyregexp.New(`^s3(-external-1|(-fips)?(\.dualstack)?([.-][a-z]{2,4}(-[a-z]+)+-[0-9]+)?)\.amazonaws\.com(\.cn)?$`)
 
-// serves reports whether restic needs a host for the repository. At some providers it puts the
-// bucket before the host's name, and at Amazon it moves to the endpoint of the bucket's region.
+// serves reports whether restic needs a host for the repository. With some providers it prefixes
+// the host name with the bucket, and with Amazon it switches to the endpoint of the bucket's
+// region.
 func (p *Proxy) serves(host string) bool {
 	endpoint := strings.TrimPrefix(host, strings.ToLower(p.Address.Bucket)+".")
 	if host == p.Address.Host || endpoint == p.Address.Host {
