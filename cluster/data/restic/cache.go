@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/sorting"
+	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
 // restic caches a repository's index, snapshots and directories, all encrypted, and sets no limit.
@@ -44,6 +45,17 @@ func (c *caches) use(name string) (directory string, release func(), err error) 
 			delete(c.users, name)
 		}
 	}, nil
+}
+
+// provide writes a file in a cache that is in use, unless it exists. Concurrent commands of one
+// repository need the same files, and would write to the same temporary one.
+func (c *caches) provide(file, content string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, err := os.Stat(file); err == nil {
+		return nil
+	}
+	return cluster.DiskFull(c.directory, statefile.Write(file, []byte(content), true))
 }
 
 // trim empties a cache that is too large.

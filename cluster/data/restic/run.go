@@ -20,7 +20,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
-	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
 // Paths in the sandbox.
@@ -205,10 +204,7 @@ func (r *Repository) connect(program *sandbox.Command, way *proxy.Proxy) (err er
 	provide := func(target, content string) error {
 		source := filepath.Join(r.runner.caches.directory, r.cache, filepath.Base(target)+"-"+digest(content, 8))
 		program.Mounts = append(program.Mounts, sandbox.Mount{Source: source, Target: target})
-		if _, err := os.Stat(source); err == nil {
-			return nil
-		}
-		return cluster.DiskFull(r.runner.config.Directory, statefile.Write(source, []byte(content), true))
+		return r.runner.caches.provide(source, content)
 	}
 	if access.CA != "" {
 		// Unlike --cacert, this keeps the system's CA certificates trusted.
