@@ -86,10 +86,10 @@ func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
 		UsageText:    "  ciao undelete " + word + " " + n.example,
 		Description:  "It takes the newest deletion of each name, or an id from `ciao list " + n.Plural + " --deleted`,\nand returns when the data is back.",
 		BashComplete: s.completeAll(deletedOf(word)),
-		Flags: []cli.Flag{
+		Flags: append(ignoredFlags("wait"),
 			&cli.StringFlag{Name: "as", Destination: &request.As, Action: terminal.NotEmpty("as"), Usage: "give it this `NAME`"},
 			&cli.BoolFlag{Name: "replace", Destination: &request.Replace, Usage: "take the place of the one that has its name now"},
-		},
+		),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			if request.As != "" && len(args) > 1 {
 				return terminal.Usage("--as needs a single %s", word)
@@ -109,7 +109,7 @@ func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
 				}
 				return result, err
 			})
-			if len(back) == 0 && problem != nil {
+			if len(back) == 0 && (problem != nil || s.output.Format == "table") {
 				return problem
 			}
 			return also(terminal.List(streams.Out, s.output, back, n.ListColumns()), problem)

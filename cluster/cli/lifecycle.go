@@ -56,7 +56,7 @@ func (s *session) change(verb, usage, goal string, reached client.Reached, do ch
 
 func (s *session) restart() *cli.Command {
 	wait := waitFlags{wait: true}
-	flags := []cli.Flag{wait.limit(2*time.Minute, "longest `TIME` to wait for each of the two steps")}
+	flags := append(ignoredFlags("wait"), wait.limit(2*time.Minute, "longest `TIME` to wait for each of the two steps"))
 	restart := s.byLabel("restart", "Stop instances, wait, and start them again", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		stopping, problem := eachInstance(ctx, c, args, (*client.Client).StopInstance)
 		stopped, err := wait.until(ctx, c, streams, "stopped", stopping, client.Inactive)

@@ -51,12 +51,17 @@ func (s *session) namesOtherTenant(ctx context.Context, args []string) bool {
 	})
 }
 
-// suggestAdmin adds the remedy to the error for a tenant that the user's certificate cannot see.
+// suggestAdmin adds the remedy to the error for a tenant or repository that the user cannot see.
 func (s *session) suggestAdmin(err error) error {
-	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Kind == "tenant" && errors.Is(err, cluster.ErrNotFound) {
-		if _, found := s.spareOperator(); found {
-			return fmt.Errorf("%w (your user's certificate sees only its own tenants; add --admin to use the operator's)", err)
-		}
+	problem, ok := errors.AsType[*api.Problem](err)
+	if !ok || !errors.Is(err, cluster.ErrNotFound) {
+		return err
+	}
+	switch _, found := s.spareOperator(); {
+	case found && problem.Kind == "tenant":
+		return fmt.Errorf("%w (your user's certificate sees only its own tenants; add --admin to use the operator's)", err)
+	case (found || s.config.Admin) && problem.Kind == "repository":
+		return fmt.Errorf("%w (the cluster's repository needs --admin, without --tenant or %s)", err, client.EnvTenant)
 	}
 	return err
 }

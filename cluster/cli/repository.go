@@ -85,6 +85,14 @@ func (s *session) prove(run *cli.Context, request any) (string, error) {
 	return local.Prove(request)
 }
 
+// ownerOfRepository drops the default tenant for --cluster, whose repository belongs to none.
+func (s *session) ownerOfRepository(run *cli.Context, c *client.Client) *client.Client {
+	if run.Bool("cluster") && s.config.Tenant == "" {
+		return c.ForTenant("")
+	}
+	return c
+}
+
 func (s *session) createRepository() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name:      "repository",
@@ -113,7 +121,7 @@ up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default
 				if request.Proof, err = s.prove(run, request); err != nil {
 					return r, err
 				}
-				r, err = c.CreateRepository(ctx, request)
+				r, err = s.ownerOfRepository(run, c).CreateRepository(ctx, request)
 				switch file := run.String("password-file"); {
 				case generated && cluster.CauseOf(err) == cluster.CausePassword:
 					return r, also(fmt.Errorf("%w: a repository exists at that address, but %s does not; name the file with its password", cluster.ErrInvalid, file), os.Remove(file))
@@ -155,7 +163,7 @@ func (s *session) updateRepository() *cli.Command {
 				if request.Proof, err = s.prove(run, request); err != nil {
 					return r, err
 				}
-				r, err = c.UpdateRepository(ctx, args[0], request)
+				r, err = s.ownerOfRepository(run, c).UpdateRepository(ctx, args[0], request)
 				return r, repositories.hint(ctx, c, args[0], err)
 			})(run)
 		},

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -60,6 +61,9 @@ func resizeInstanceForm(r *request) (page, error) {
 		return page{}, err
 	}
 	i, err := r.Client.Instance(r.Context(), r.PathValue("ref"))
+	if err == nil && (i.Service != "" || i.Job != "") {
+		return page{}, fmt.Errorf("%w: instance %s belongs to a service or job; change the requirements in its manifest or Compose file", cluster.ErrConflict, i.Name)
+	}
 	words := []string{"update", "instance", i.Name}
 	words = append(words, flags(
 		"--vcpus", r.text("vcpus", strconv.FormatFloat(i.VCPUs, 'f', -1, 64)),

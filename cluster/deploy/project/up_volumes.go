@@ -28,7 +28,7 @@ func (u *upRun) explain(name string, found cluster.Diagnosis) error {
 	case found.Cause == cluster.CauseLocalData:
 		return conflict("this change of %s would discard the data in a VOLUME of its image; to keep it, first run up with "+
 			"an unused volume at that path as the only change (an anonymous one for several replicas), which copies the data; "+
-			"to discard it, use --force, which --dry-run shows in advance", own)
+			"to discard it, as with fewer replicas, use --force: --dry-run shows the instances, and `ciao undelete instance` brings one back", own)
 	case found.Cause != cluster.CauseClaimedVolume || !inProject || u.updates(other):
 		return nil
 	case includes(u.orphans, other.Name):
