@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -112,11 +113,12 @@ func checkResizable(r store.Reader, i cluster.Instance, to cluster.Size) error {
 // checkSize validates an instance's new requirements, regardless of its node.
 func checkSize(r store.Reader, i cluster.Instance, from cluster.Size) error {
 	to := i.Spec.Requirements.Resources()
+	present := max(from.DiskMiB, subject.RootDiskMiB(i)) // a disk is at least as large as its image
 	switch {
 	case i.Spec.BootsFromVolume() && to.DiskMiB != from.DiskMiB:
 		return fmt.Errorf("%w: it boots from a volume; grow that with `ciao update volume`", cluster.ErrInvalid)
-	case i.Kind == cluster.KindVM && to.DiskMiB < from.DiskMiB:
-		return fmt.Errorf("%w: its disk has %d MiB, and disks cannot shrink", cluster.ErrInvalid, from.DiskMiB)
+	case i.Kind == cluster.KindVM && to.DiskMiB != from.DiskMiB && to.DiskMiB < present:
+		return fmt.Errorf("%w: its disk has %d MiB, and disks cannot shrink", cluster.ErrInvalid, present)
 	}
 	if err := i.Spec.ValidateSize(); err != nil {
 		return err

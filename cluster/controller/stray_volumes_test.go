@@ -4,6 +4,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,6 +41,20 @@ func TestStraysAreDeleted(t *testing.T) {
 		if n := w.hasEvent("StrayVolumes"); n != 3 { // many are told in two steps
 			t.Errorf("%d events tell of the strays", n)
 		}
+	})
+}
+
+func TestFailedInstanceSaysThatItsVolumeIsBack(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node := w.machine().Node
+		w.attach("data", "vm", cluster.VolumeAttaching)
+		w.keep(node, w.untilVolume("data", cluster.VolumeAttached).ID)
+		w.fake.disconnect(node)
+		w.untilNode(node, cluster.NodeMissing)
+		w.evacuate(node, true)
+		w.untilVolume("data", cluster.VolumeLost)
+		w.fake.reconnect(node)
+		w.until("the reason names the remedy", func() bool { return strings.Contains(w.instance("vm").Reason, "ciao start instance vm") })
 	})
 }
 

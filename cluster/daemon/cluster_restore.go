@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -41,6 +42,7 @@ type Archive struct {
 
 	repository *restic.Repository
 	manifest   clusterbackup.Manifest
+	settings   []byte // the backup's cluster file
 }
 
 // Origin identifies the backup that is being restored.
@@ -67,7 +69,8 @@ func (a *Archive) Open(ctx context.Context, directory string, timeScale float64)
 	if a.manifest, err = clusterbackup.ReadManifest(ctx, a.repository, a.ID); err != nil {
 		return nil, err
 	}
-	return clusterbackup.Read(ctx, a.repository, a.ID, clusterbackup.SettingsName)
+	a.settings, err = clusterbackup.Read(ctx, a.repository, a.ID, clusterbackup.SettingsName)
+	return a.settings, err
 }
 
 // Close removes the sandbox's state outside that directory.
@@ -100,6 +103,11 @@ func (a *Archive) Restore(ctx context.Context, settings config.Cluster) (report 
 	if err != nil {
 		return nil, err
 	}
+	saved, err := config.Parse("the backup's cluster file", a.settings)
+	if err != nil {
+		return nil, err
+	}
+	site.SharedPorts, site.EgressChanged = e.sharesPorts(), saved.Network.External != settings.Network.External
 	images := settings.Controller.ImagesDirectory()
 	blobs, err := blob.Open(images)
 	if err != nil {
@@ -216,8 +224,8 @@ func (a *Archive) report(head backup.Header, result recovery.Relocation, setting
 	for _, data := range result.Unrestored {
 		say("warning: not restored: %s", data)
 	}
-	for _, instance := range result.Pinned {
-		say("warning: %s", instance)
+	for _, warning := range slices.Concat(result.Pinned, result.Unreachable) {
+		say("warning: %s", warning)
 	}
 	return lines
 }

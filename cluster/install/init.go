@@ -46,6 +46,8 @@ type First struct {
 	Restore Archive
 
 	keys map[string]any // of the cluster file; they override the rest
+	// savedExternal is the egress mode of the backup, while that is being restored.
+	savedExternal string
 }
 
 // Init makes this machine the first one of a cluster: it runs a scheduler, a controller and a

@@ -38,7 +38,7 @@ func (m Machine) chooseNetwork(ctx context.Context, first First, text string, fr
 	case first.External == "":
 	case first.External != config.OwnAddress && first.External != config.SharedAddress:
 		return "", fmt.Errorf("%w: --external %q is not an egress mode: use own or shared", cluster.ErrInvalid, first.External)
-	case !fresh && first.External != present.External:
+	case !fresh && first.External != present.External && first.savedExternal == "":
 		return "", fmt.Errorf("%w: this cluster's egress mode is %s and cannot be changed: remove the cluster with `ciao leave` to choose again", cluster.ErrConflict, present.External)
 	}
 	if fresh || first.MTU != 0 {
@@ -48,6 +48,13 @@ func (m Machine) chooseNetwork(ctx context.Context, first First, text string, fr
 	}
 	if fresh {
 		changes["open"] = append([]string{fmt.Sprint(config.SSNTPPort, "/tcp"), fmt.Sprint(config.APIPort, "/tcp")}, present.Open...)
+	}
+	if first.savedExternal != "" {
+		probe := func(ctx context.Context) error { return kernel.TryLease(ctx, "", present.Underlay) }
+		if changes["external"], err = first.restoredWayOut(ctx, present.External, fresh, probe); err != nil {
+			return "", err
+		}
+	} else if fresh {
 		changes["external"] = chooseWayOut(ctx, first, present.Underlay)
 	}
 	data, err := json.Marshal(map[string]any{"network": changes})
@@ -94,6 +101,26 @@ func chooseWayOut(ctx context.Context, first First, link string) string {
 		first.Tell(why)
 	}
 	return way
+}
+
+// restoredWayOut returns the egress mode of a cluster that is being restored. Only the operator
+// changes it, because that changes published ports and external IPs.
+func (f First) restoredWayOut(ctx context.Context, present string, fresh bool, tryLease func(context.Context) error) (string, error) {
+	switch {
+	case f.External != "":
+		return f.External, nil
+	case !fresh && present != f.savedExternal:
+		return "", fmt.Errorf("%w: the egress mode is %s in the backup, and %s in this machine's cluster file; choose one with --external",
+			cluster.ErrConflict, f.savedExternal, present)
+	case f.savedExternal != config.OwnAddress:
+		return f.savedExternal, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, grantLimit)
+	defer cancel()
+	if err := tryLease(limited); err != nil {
+		return "", cmp.Or(ctx.Err(), fmt.Errorf("%w: the backup's cluster has the egress mode own, but %w: change that, or add --external shared", cluster.ErrUnavailable, err))
+	}
+	return config.OwnAddress, nil
 }
 
 // fitNetwork refuses a machine whose link does not suit the cluster. It returns the text with which

@@ -108,8 +108,8 @@ func (m Machine) checkNotRestoring() error {
 	return nil
 }
 
-// inherit takes the name and the egress mode from the cluster file of a backup, because the store
-// depends on them. With all, it also takes the cluster's other settings.
+// inherit takes the name, on which the store depends, and the default egress mode from the cluster
+// file of a backup. With all, it also takes the cluster's other settings.
 func (f *First) inherit(saved []byte, all bool) error {
 	old, err := config.Parse("the backup's cluster file", saved)
 	switch {
@@ -117,10 +117,8 @@ func (f *First) inherit(saved []byte, all bool) error {
 		return err
 	case f.Name != "" && f.Name != old.Name:
 		return fmt.Errorf("%w: the backup is of cluster %s, and a cluster cannot be renamed; omit --name", cluster.ErrInvalid, old.Name)
-	case f.External != "" && f.External != old.Network.External:
-		return fmt.Errorf("%w: the backup's cluster has the egress mode %s, which cannot be changed; omit --external", cluster.ErrInvalid, old.Network.External)
 	}
-	f.Name, f.External, f.keys = old.Name, old.Network.External, map[string]any{}
+	f.Name, f.savedExternal, f.keys = old.Name, old.Network.External, map[string]any{}
 	var sections map[string]any
 	if err := yaml.Load(saved, &sections); err != nil || !all {
 		return err

@@ -68,7 +68,8 @@ func (p *decision) remind(at time.Time) {
 }
 
 // excess purges a tenant's oldest deletions until the rest fit its limits: the number and size of
-// their rows, and a data allowance equal to its disk quota. The newest deletion is always kept.
+// their rows, and a data allowance of twice its disk quota, so that deleting the successors of
+// deleted data does not purge that data. The newest deletion is always kept.
 // Awaited deletions have a separate allowance, so that deleting the volume or instance that they
 // replace cannot purge them. Superseded deletions may hold a tenant's newest data, and no tenant
 // can cause them, so they are exempt from the data allowance, and the last to go for other limits.
@@ -95,13 +96,13 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 		}
 	}
 	for _, d := range slices.Backward(slices.Concat(superseded, purgeable)) {
-		why := "the tenant's deleted data exceeds its quota disk_mib"
+		why := "the tenant's deleted data exceeds twice its quota disk_mib"
 		switch {
 		case !limits["stored_deletions"].Allows(held.Rows):
 			why = "the tenant has reached its quota stored_deletions"
 		case !limits["stored_deletions_mib"].Allows((held.Bytes + 1<<20 - 1) >> 20):
 			why = "the tenant has reached its quota stored_deletions_mib"
-		case d.Superseded, tenant.Quota.DiskMiB.Allows(dataMiB):
+		case d.Superseded, tenant.Quota.DiskMiB.Allows((dataMiB + 1) / 2):
 			return steps
 		}
 		row, _ := json.Marshal(d) // it was read from JSON

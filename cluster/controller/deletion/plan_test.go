@@ -110,7 +110,7 @@ func TestBoundsPurgeTheOldest(t *testing.T) {
 		return state.SetAllowances(tx, w.tenant.ID, map[string]cluster.Limit{"stored_deletions": 3})
 	})
 	w.plans("purge age-3")
-	for quota, want := range map[cluster.Limit][]string{20: {"purge age-2", "purge age-3"}, 1: {"purge age-1", "purge age-2", "purge age-3"}} {
+	for quota, want := range map[cluster.Limit][]string{10: {"purge age-2", "purge age-3"}, 1: {"purge age-1", "purge age-2", "purge age-3"}} {
 		w.tenant.Quota.DiskMiB = quota
 		w.change(func(tx store.Tx) error { return state.Tenants.Put(tx, w.tenant) })
 		w.plans(want...)
@@ -220,9 +220,10 @@ func TestCoveredDataIsNotConsumed(t *testing.T) {
 func TestReplacedDataDoesNotPurgeWhatIsUndeleted(t *testing.T) {
 	w := newWorld(t)
 	wanted := w.deleted("data", "here", 2)
-	w.deleted("older", "here", 3)
+	w.deleted("old", "here", 3)
+	w.deleted("older", "here", 4)
 	present := cluster.Volume{ID: uuid.NewString(), Name: "data", Tenant: w.tenant.ID, SizeMiB: 10, State: cluster.VolumeAvailable}
-	w.tenant.Quota.DiskMiB = 15
+	w.tenant.Quota.DiskMiB = 12
 	w.change(func(tx store.Tx) error {
 		return errors.Join(state.Tenants.Put(tx, w.tenant), state.Volumes.Add(tx, present))
 	})
@@ -296,7 +297,7 @@ func TestDataOfAReturnedNodeIsPurgedLast(t *testing.T) {
 		d.Superseded = true
 		w.change(func(tx store.Tx) error { return state.Deletions.Put(tx, d) })
 	}
-	for quota, want := range map[cluster.Limit][]string{20: nil, 1: {"purge older"}} {
+	for quota, want := range map[cluster.Limit][]string{10: nil, 1: {"purge older"}} {
 		w.tenant.Quota.DiskMiB = quota
 		w.change(func(tx store.Tx) error { return state.Tenants.Put(tx, w.tenant) })
 		w.plans(want...)
@@ -313,5 +314,46 @@ func TestRefusalNamesTheNode(t *testing.T) {
 	w := newWorld(t)
 	if err := checkNode(w.db.Latest(), w.deleted("far", "away", 1)); !strings.Contains(fmt.Sprint(err), "node node-2,") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The restores of an instance's volumes have failed on one node, and another has returned with the
+// data.
+func TestInstanceFollowsItsReturnedData(t *testing.T) {
+	for _, logIsRestored := range []bool{false, true} {
+		w := newWorld(t)
+		i := cluster.Instance{ID: uuid.NewString(), Name: "db", Tenant: w.tenant.ID, Kind: cluster.KindVM, Node: "away"}
+		i.Desired, i.State = cluster.WantActive, cluster.Scheduled
+		failed := cluster.Restore{ID: "failed", Tenant: i.Tenant, State: cluster.CopyFailed, Node: "away"}
+		for n, name := range []string{"data", "log"} {
+			d := w.deleted(name, "here", 1)
+			v := d.Subject.Volumes[0]
+			v.State, v.Node = cluster.VolumeAttached, "away"
+			v.SetMounts([]cluster.VolumeMount{{Instance: i.ID, Place: cluster.VolumePlace{Number: n}}})
+			if name == "data" || !logIsRestored {
+				v.Restoring, failed.Parts = failed.ID, append(failed.Parts, d.Parts...)
+			}
+			w.change(func(tx store.Tx) error { return state.Volumes.Add(tx, v) })
+		}
+		w.change(func(tx store.Tx) error {
+			return errors.Join(state.Instances.Put(tx, i), state.Restores.Add(tx, failed))
+		})
+		before := w.db.Latest().Revision()
+		_, err := w.undelete(Request{Noun: "volume", Ref: "data", Replace: true})
+		if logIsRestored {
+			if !errors.Is(err, cluster.ErrConflict) || w.db.Latest().Revision() != before {
+				t.Errorf("got %v, want a refusal that changes nothing", err)
+			}
+			continue
+		}
+		require.NoError(t, err)
+		i, _ = state.Instances.Get(w.db.Latest(), i.ID)
+		if node := state.PlacementRequest(w.db.Latest(), i, state.Company{}).Node; i.State != cluster.Pending || node != "here" {
+			t.Errorf("the instance is %s, and wants node %q", i.State, node)
+		}
+		result, err := w.undelete(Request{Noun: "volume", Ref: "log", Replace: true})
+		if err != nil || result.Restore.Node != "here" {
+			t.Errorf("got %+v, %v", result.Restore, err)
+		}
 	}
 }

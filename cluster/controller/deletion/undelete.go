@@ -102,6 +102,9 @@ func Find(r store.Reader, tenant, noun, ref string) (cluster.Deletion, error) {
 	switch {
 	case leaving(r, tenant, noun, ref):
 		return cluster.Deletion{}, fmt.Errorf("%s %q: %w: it is still being deleted; try again when it is gone", noun, ref, cluster.ErrConflict)
+	case at < 0 && isRestoring(r, tenant, noun, ref):
+		return cluster.Deletion{}, cluster.About("deletion", "", fmt.Errorf("deleted %s %q: %w: no node has reported a copy from before its restore; "+
+			"after a lost node has returned, see `ciao list volumes --deleted` and `ciao list instances --deleted`", noun, ref, cluster.ErrNotFound))
 	case at < 0:
 		return cluster.Deletion{}, cluster.About("deletion", "", fmt.Errorf("deleted %s %q: %w: it had no data, or that has been purged or has expired; "+
 			"`ciao list %[1]ss --deleted` shows what is kept", noun, ref, cluster.ErrNotFound))
@@ -165,6 +168,9 @@ func (u *undeletion) volume(result *Result) (err error) {
 
 func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error {
 	v, err := state.Volumes.Get(u.tx, present.ID) // protects it
+	if err == nil {
+		err = followData(u.tx, &v, result.Deletion.Node)
+	}
 	restore, _ := state.Restores.Get(u.tx, v.Restoring)
 	switch {
 	case err != nil:

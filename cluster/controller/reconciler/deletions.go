@@ -46,7 +46,8 @@ func (keep retention) ofStray(v cluster.Volume, node string) retention {
 
 // ofCopy returns the retention of a node's copy of an instance's own data.
 func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string) retention {
-	if supersededByRestore(view, i, node) {
+	unreplaced := i.Node == "" && state.Ended(i.State) // it has not run since its node was lost
+	if unreplaced || supersededByRestore(view, i, node) {
 		return max(keep, retention(copies.KeepUnreplaced))
 	}
 	return keep.unasked(i.Node != node)

@@ -18,7 +18,7 @@ import (
 func TestWhatNodesAreToldToKeep(t *testing.T) {
 	db, day := openRows(t, memstore.New()), retention(24*time.Hour)
 	_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
-		for _, i := range []cluster.Instance{{ID: "plain"}, {ID: "purged", Purge: true}, {ID: "of-job", Job: "j"}} {
+		for _, i := range []cluster.Instance{{ID: "plain"}, {ID: "purged", Purge: true}, {ID: "of-job", Job: "j"}, {ID: "unreplaced", State: cluster.Stopped}} {
 			i.Kind = cluster.KindContainer
 			err = errors.Join(err, state.Instances.Put(tx, i))
 		}
@@ -32,6 +32,9 @@ func TestWhatNodesAreToldToKeep(t *testing.T) {
 	}
 	if got := retention(0).ofInstance(db.Latest(), "lost", "plain").Period(); got != cluster.DefaultKeepDeleted {
 		t.Errorf("the copy that a lost node brings back is kept for %s", got)
+	}
+	if got := day.ofInstance(db.Latest(), "lost", "unreplaced").Period(); got != 30*24*time.Hour {
+		t.Errorf("the only copy is kept for %s", got)
 	}
 	if day.keeps(cluster.Volume{Ephemeral: true}) || day.keeps(cluster.Volume{Purge: true}) || !day.keeps(cluster.Volume{}) {
 		t.Error("the wrong volumes are kept")

@@ -147,8 +147,14 @@ func (r *Reconciler) volumeOf(v cluster.Volume, place cluster.VolumePlace) paylo
 
 // restoring returns the reason why an instance must wait for a restore; empty if it may start.
 func restoring(view store.Reader, i cluster.Instance) string {
-	if restore, waits := state.RestoreOf(view, i); waits {
-		return state.RestoreReason(restore, "instance", i.Name)
+	restore, waits := state.RestoreOf(view, i)
+	if !waits {
+		return ""
 	}
-	return ""
+	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
+		if i.Restoring == "" && v.Restoring == restore.ID { // only the volume can be undeleted
+			return state.RestoreReason(restore, "volume", state.VolumeName(v))
+		}
+	}
+	return state.RestoreReason(restore, "instance", i.Name)
 }

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	copies "github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -48,4 +49,19 @@ func (r *Reconciler) recoverVolume(id string) {
 			Message:  "Volume " + state.VolumeName(*v) + " can be used again: its node is back.",
 		})
 	})
+	v, _ := state.Volumes.Get(r.store.Latest(), id)
+	for _, user := range v.Users() {
+		r.edits = append(r.edits, edit{cost: 2, apply: func(tx store.Tx) (func(), error) { return nil, explainRecovery(tx, user) }})
+	}
+}
+
+// explainRecovery tells how to start an instance that has failed with its node, once all its
+// volumes are back.
+func explainRecovery(tx store.Tx, id string) error {
+	i, err := state.Instances.Get(tx, id)
+	if err != nil || i.State != cluster.Failed || i.Node != "" || i.Job != "" || copies.HasLostVolume(tx, id) {
+		return nil
+	}
+	i.Reason = "its node was lost, and has returned with its volumes; run `ciao start instance " + i.Name + "`"
+	return state.Instances.Put(tx, i)
 }

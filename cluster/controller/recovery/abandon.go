@@ -61,6 +61,7 @@ type loss struct {
 
 func (l *loss) abandon(ctx context.Context) error {
 	volumes := func(r store.Reader) []string { return idsOf(state.Volumes, state.Volumes.By(r, state.ByNode, l.node)) }
+	lostVolumes := func(r store.Reader) []string { return dispensableLast(r, state.Volumes.By(r, state.ByNode, l.node)) }
 	instances := func(r store.Reader) []string {
 		return idsOf(state.Instances, state.Instances.By(r, state.ByNode, l.node))
 	}
@@ -88,7 +89,7 @@ func (l *loss) abandon(ctx context.Context) error {
 			{l.stranded, (*step).restoreStranded, l.singly},
 			{instances, (*step).freeInstance, l.singly},
 			phases[3],
-			{volumes, (*step).restoreVolume, l.singly},
+			{lostVolumes, (*step).restoreVolume, l.singly},
 		}
 	}
 	for _, p := range phases {
@@ -117,6 +118,7 @@ type step struct {
 	restored   time.Time // of the backup whose restore it has begun
 	begun      string    // the id of that restore
 	unrestored string    // the data that is not restored
+	held       []string  // likewise, of the instances that wait for a restore which nobody has requested
 }
 
 // update runs a step, provided that the node is still missing.
@@ -131,6 +133,9 @@ func (l *loss) update(ctx context.Context, refusal error, change func(*step) err
 		}
 		return change(&s)
 	})
+	if err == nil {
+		l.report.Unrestored = append(l.report.Unrestored, s.held...)
+	}
 	if err == nil && s.begun != "" {
 		l.report.Restores = append(l.report.Restores, s.begun)
 	}
@@ -255,6 +260,9 @@ func (s *step) freeInstance(id string) error {
 	}
 	if err := state.Instances.Put(s.tx, i); err != nil {
 		return err
+	}
+	if !s.restore && i.State == cluster.Pending && s.hasOwnBackup(i) {
+		return s.holdForRestore(i)
 	}
 	if s.restore {
 		if err := s.restoreOwn(i, data); err != nil || !s.restored.IsZero() || s.unrestored != "" {

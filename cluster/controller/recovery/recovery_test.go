@@ -362,3 +362,56 @@ func TestEphemeralRootDiskIsRestoredAndNotRecreated(t *testing.T) {
 		w.expect(map[string]string{"guest": "pending", "root": "attached from at-1"})
 	}
 }
+
+func TestVolumesWithoutBackupsAreRecreatedOnlyBesideRestoredData(t *testing.T) {
+	w := newWorld(t)
+	db, guest, alone := w.instance("db"), w.instance("guest", vm), w.instance("alone")
+	for _, i := range []cluster.Instance{db, guest, alone} {
+		w.volume("cache-"+i.Name, i.ID, func(v *cluster.Volume) { v.ID, v.NoBackup = "00000000"+v.ID[8:], true })
+	}
+	w.backUp(1, &db, []cluster.Volume{w.volume("data", db.ID)})
+	w.backUp(2, &guest, nil)
+	if got := w.abandon(true).Unrestored; len(got) != 1 || !strings.Contains(got[0], "cache-alone") {
+		t.Errorf("unrestored: %q", got)
+	}
+	w.expect(map[string]string{
+		"db": "pending", "data": "attached from at-1", "cache-db": "attached",
+		"guest": "pending from at-2", "cache-guest": "attached", "alone": "failed", "cache-alone": "lost",
+	})
+}
+
+func TestRelocateToAnotherEgressMode(t *testing.T) {
+	w := newWorld(t)
+	w.instance("one", vm)
+	w.instance("two", vm)
+	for _, name := range []string{"shop", "blog"} {
+		s := cluster.Service{ID: uuid.NewString(), Name: name, Tenant: w.tenant}
+		s.Current.Spec.Ports = []cluster.PortSpec{{Port: 80, Published: 80, Protocol: cluster.TCP, Address: cluster.AtCNCI}}
+		w.update(func(tx store.Tx) error { return state.Services.Put(tx, s) })
+	}
+	for _, shared := range []bool{true, false} {
+		got, err := Relocate(t.Context(), w.db, Site{SharedPorts: shared, EgressChanged: true})
+		require.NoError(t, err)
+		if strings.Contains(fmt.Sprint(got.Unreachable), "both publish port 80") != shared {
+			t.Errorf("shared %t: the warnings are %q", shared, got.Unreachable)
+		}
+		all := slices.Collect(state.Instances.All(w.db.Latest()))
+		if a, b := all[0].FirstPort, all[1].FirstPort; (a != 0) != shared || (b != 0) != shared || (a != b) != shared {
+			t.Errorf("shared %t: the blocks of ports begin at %d and %d", shared, a, b)
+		}
+	}
+}
+
+func TestPlainAbandonStartsNothingEmptyThatHasABackup(t *testing.T) {
+	w := newWorld(t)
+	db, asleep := w.instance("db", withImageVolume), w.instance("asleep", vm, stopped)
+	w.instance("unsaved", withImageVolume)
+	w.backUp(1, &db, nil)
+	w.backUp(2, &asleep, nil)
+	if got := w.abandon(false).Unrestored; len(got) != 1 || !strings.Contains(got[0], "instance db") {
+		t.Errorf("unrestored: %q", got)
+	}
+	w.expect(map[string]string{"db": "stopped", "asleep": "stopped", "unsaved": "pending"})
+	w.abandon(true)
+	w.expect(map[string]string{"db": "pending from at-1", "asleep": "stopped from at-2", "unsaved": "pending"})
+}

@@ -21,6 +21,8 @@ type Site struct {
 	Hostname string
 	// Repository is the id of the cluster's repository that the store was restored from.
 	Repository string
+	// SharedPorts is state.Site.SharedPorts, and EgressChanged says that it differs from the backup's.
+	SharedPorts, EgressChanged bool
 }
 
 // Relocation says what becomes of a cluster's data on new machines.
@@ -28,6 +30,8 @@ type Relocation struct {
 	Report
 	Kept   int      // disks that Ceph still has
 	Pinned []string // instances that require an old node
+	// Unreachable describes the ports and addresses that do not work in a changed egress mode.
+	Unreachable []string
 }
 
 // Relocate prepares a restored store for new machines. No controller may be running on it. All
@@ -48,9 +52,14 @@ func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation
 			return result, fmt.Errorf("mark node %s as lost: %w", state.NodeName(n), err)
 		}
 	}
+	if site.EgressChanged {
+		if result.Unreachable, err = all.changeEgress(ctx, site.SharedPorts); err != nil {
+			return result, fmt.Errorf("change the egress mode: %w", err)
+		}
+	}
 	r := db.Latest()
 	err = errors.Join(
-		all.singly(ctx, idsOf(state.Volumes, state.Volumes.By(r, state.ByState, string(cluster.VolumeLost))), (*step).restoreVolume),
+		all.singly(ctx, dispensableLast(r, state.Volumes.By(r, state.ByState, string(cluster.VolumeLost))), (*step).restoreVolume),
 		all.inBatches(ctx, idsOf(state.Repositories, state.Repositories.All(r)), (*step).detachRepository),
 		all.inBatches(ctx, idsOf(state.Instances, state.Instances.All(r)), (*step).explainHold),
 		all.update(ctx, nil, (*step).hold))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -81,6 +82,20 @@ func (s *step) giveUp(data, tenant string, cause error) {
 	s.unrestored = fmt.Sprintf("%s of tenant %s: %v", data, cmp.Or(owner.Name, tenant), cause)
 }
 
+// dispensableLast orders volumes for restoreVolume. A restore recreates the dispensable volumes of
+// its instances, so those must not be reported as lost before it.
+func dispensableLast(r store.Reader, volumes iter.Seq[cluster.Volume]) (ids []string) {
+	var last []string
+	for v := range volumes {
+		if i, _ := state.PeekInstance(r, v.Instance); subject.Dispensable(v, i) {
+			last = append(last, v.ID)
+		} else {
+			ids = append(ids, v.ID)
+		}
+	}
+	return append(ids, last...)
+}
+
 // restoreVolume rolls a lost volume back, which starts its failed instances again.
 func (s *step) restoreVolume(id string) error {
 	v, err := state.Volumes.Get(s.tx, id)
@@ -123,11 +138,7 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 	if i.Desired == cluster.WantDeleted || i.Retired || i.Job != "" || s.resumes(i.Restoring) {
 		return nil
 	}
-	mounts := state.MountsOf(s.tx, i.ID)
-	uncovered := func(p cluster.Part) bool {
-		covers := func(m state.Mount) bool { return p.Target != "" && m.Place.Target == p.Target }
-		return p.Role != cluster.PartVolume && !slices.ContainsFunc(mounts, covers)
-	}
+	uncovered := ownParts(s.tx, i.ID)
 	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.parent)
 	cause := errNoBackup
 	switch {
@@ -150,9 +161,45 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 	return errors.Join(state.Instances.Put(s.tx, i), state.PutEvent(s.tx, event))
 }
 
+// ownParts returns a filter for the parts of an instance's own data that no volume covers now.
+func ownParts(r store.Reader, instance string) func(cluster.Part) bool {
+	mounts := state.MountsOf(r, instance)
+	return func(p cluster.Part) bool {
+		covers := func(m state.Mount) bool { return p.Target != "" && m.Place.Target == p.Target }
+		return p.Role != cluster.PartVolume && !slices.ContainsFunc(mounts, covers)
+	}
+}
+
+// hasOwnBackup reports whether restoreOwn would begin a restore.
+func (s *step) hasOwnBackup(i cluster.Instance) bool {
+	if i.Retired || i.Job != "" || i.Restoring != "" || subject.OptedOut(i) {
+		return false
+	}
+	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.parent)
+	return found && slices.ContainsFunc(b.Parts, ownParts(s.tx, i.ID))
+}
+
+// holdForRestore stops an instance instead of starting it empty, which would also make its next
+// backup an empty one. A rollback of its own data starts it again.
+func (s *step) holdForRestore(i cluster.Instance) error {
+	reason := fmt.Sprintf("its data was lost with node %s; `ciao rollback instance %s --to latest` restores it, and `ciao start instance %[2]s` starts it empty", s.name, i.Name)
+	subject.HoldForRestore(&i, state.Clip(reason), s.now)
+	owner, _ := state.Tenants.Get(s.tx, i.Tenant)
+	s.held = append(s.held, fmt.Sprintf("the data of instance %s of tenant %s: it has a backup, so the instance is stopped; repeat this with --restore", i.Name, owner.Name))
+	event := state.InstanceEvent(i, cluster.Error, "DataLost", "Instance "+i.Name+" is stopped: "+reason+".")
+	return errors.Join(state.Instances.Put(s.tx, i), state.PutEvent(s.tx, event))
+}
+
 // stranded lists the instances that an earlier Abandon released, and that still wait for a lost
-// volume.
+// volume, or are stopped without the data that they had on the node.
 func (l *loss) stranded(r store.Reader) (ids []string) {
+	for b := range state.Backups.All(r) {
+		if old := b.Subject.Instance; old != nil && old.Node == l.node {
+			if i, _ := state.PeekInstance(r, old.ID); i.State == cluster.Stopped && i.Node == "" {
+				ids = append(ids, i.ID)
+			}
+		}
+	}
 	for v := range state.Volumes.By(r, state.ByNode, l.node) {
 		if v.State == cluster.VolumeLost {
 			ids = append(ids, v.Users()...)

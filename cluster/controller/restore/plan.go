@@ -14,6 +14,8 @@ type situation struct {
 	volumes []cluster.Volume   // its targets
 	users   []cluster.Instance // that use a target, and those in Resume
 	before  *cluster.Snapshot  // that keeps the replaced data; nil if there is none
+	// stranded are the ids of the pending users that a lost volume ties to its node.
+	stranded []string
 }
 
 type action int
@@ -43,7 +45,7 @@ func plan(s situation) step {
 	}
 	switch {
 	case len(r.Parts) == 0:
-		return step{action: abandon, reason: "its targets were deleted"}
+		return step{action: abandon, reason: "a later restore has replaced it, or its targets were deleted"}
 	case r.State == cluster.CopyFailed:
 		return step{reason: r.Reason}
 	}
@@ -115,7 +117,8 @@ func (s situation) awaits(i cluster.Instance) bool {
 	if i.State != cluster.Pending || i.Desired != cluster.WantActive {
 		return false
 	}
-	return i.ID == s.restore.Instance || slices.ContainsFunc(s.volumes, func(v cluster.Volume) bool { return !v.Shared() && v.Node == "" })
+	unplaced := slices.ContainsFunc(s.volumes, func(v cluster.Volume) bool { return !v.Shared() && v.Node == "" })
+	return i.ID == s.restore.Instance || unplaced && !slices.Contains(s.stranded, i.ID)
 }
 
 func detail(reason string) string {

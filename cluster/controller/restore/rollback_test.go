@@ -1,10 +1,12 @@
 package restore_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/restore"
@@ -143,5 +145,70 @@ func TestRollbackWarnsThatAVolumeGrows(t *testing.T) {
 		if r, err := w.rollBack("data", restore.Request{To: "nightly"}); err != nil || !strings.Contains(fmt.Sprint(r.Warnings), "to 16384 MiB") {
 			t.Errorf("got %q, %v", r.Warnings, err)
 		}
+	})
+}
+
+// A lost volume keeps the id of its node, which must not attract the restore of another volume.
+func TestVolumeIsRestoredBesideALostOne(t *testing.T) {
+	for _, test := range []struct {
+		noBackup, started bool
+		want              cluster.State
+	}{{true, false, cluster.Active}, {false, false, cluster.Failed}, {false, true, cluster.Pending}} {
+		inWorld(t, func(w *world) {
+			w.withDatabase()
+			w.ok(w.backUp("nightly", "db"))
+			w.must(func(tx store.Tx) (err error) {
+				for _, v := range slices.Collect(state.Volumes.All(tx)) {
+					v.NoBackup = test.noBackup && v.Name != "data"
+					err = errors.Join(err, state.Volumes.Put(tx, v))
+				}
+				return err
+			})
+			w.lose("a")
+			if test.started {
+				w.ok(w.change("db", func(i *cluster.Instance) { state.Restart(i, time.Now()) }))
+			}
+			id := w.begin("data", restore.Request{To: "nightly"})
+			if test.started { // no scheduler would place it
+				time.Sleep(5 * time.Second)
+			} else {
+				w.pass(10)
+			}
+			if r := w.expectRestore(id, cluster.CopyReady, true); r.Node != "b" {
+				w.Errorf("the volume is restored on node %q", r.Node)
+			}
+			w.expect("db", test.want)
+		})
+	}
+}
+
+func TestSharingGroupIsRestoredOnOneNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		w.ok(w.createInstance("worker", "data"))
+		w.pass(4)
+		w.ok(errors.Join(w.backUp("of-db", "db"), w.backUp("of-worker", "worker")))
+		w.lose("a")
+		w.must(func(tx store.Tx) error {
+			n, _ := state.Nodes.Get(tx, "b")
+			n.ID = "c"
+			return state.Nodes.Put(tx, n)
+		})
+		var ids []string
+		for _, v := range slices.Collect(state.Volumes.All(w.db.Latest())) {
+			if v.Name != "data" {
+				ids = append(ids, w.begin(v.ID, restore.Request{To: "latest"}))
+			}
+		}
+		w.pass(5)
+		ids = append(ids, w.begin("data", restore.Request{To: "latest"}))
+		w.pass(10)
+		for _, id := range ids {
+			if r := w.expectRestore(id, cluster.CopyReady, true); r.Node != w.volume("data").Node {
+				w.Errorf("%s is restored on node %q, away from the shared volume", r.Target, r.Node)
+			}
+		}
+		w.expect("db", cluster.Active)
+		w.expect("worker", cluster.Active)
 	})
 }

@@ -64,7 +64,9 @@ func look(r store.Reader, restore cluster.Restore) situation {
 	slices.Sort(users)
 	for _, id := range slices.Compact(users) {
 		if i, found := state.PeekInstance(r, id); found {
-			s.users = append(s.users, i)
+			if s.users = append(s.users, i); i.State == cluster.Pending && subject.HasLostVolume(r, id) {
+				s.stranded = append(s.stranded, id)
+			}
 		} else if id != "" && !slices.Contains(restore.Resume, id) { // it is still in its batch
 			s.users = append(s.users, cluster.Instance{ID: id, Name: id, State: cluster.Pending, Desired: cluster.WantActive})
 		}

@@ -88,14 +88,29 @@ func (s *situation) chooseNode(r store.Reader) string {
 	var users []cluster.Instance
 	for _, i := range s.users {
 		if tied && i.Desired != cluster.WantDeleted {
-			request := state.PlacementRequest(r, i, state.CompanyOf(r, i))
-			node, users = cmp.Or(node, i.Node, request.Node, request.Beside), append(users, i)
+			node, users = cmp.Or(node, i.Node, homeOf(r, i)), append(users, i)
 		}
 	}
 	if node != "" {
 		return node
 	}
 	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), slices.ContainsFunc(s.volumes, cluster.Volume.Shared), users...)
+}
+
+// homeOf returns the node that an instance's volumes, requirements or groups tie it to, if any. A
+// lost volume keeps the id of its node, but nothing can be restored there.
+func homeOf(r store.Reader, i cluster.Instance) string {
+	request := state.PlacementRequest(r, i, state.CompanyOf(r, i))
+	nodes := []string{request.Node}
+	for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
+		nodes = append(nodes, v.Node)
+	}
+	return cmp.Or(slices.DeleteFunc(append(nodes, request.Beside), func(id string) bool { return isLost(r, id) })...)
+}
+
+func isLost(r store.Reader, node string) bool {
+	n, err := state.Nodes.Get(r, node)
+	return err != nil || n.Evacuated && n.State == cluster.NodeMissing
 }
 
 func (s *situation) noNode() string {
@@ -109,6 +124,10 @@ func (s *situation) place(tx store.Tx) error {
 		return nil
 	}
 	s.restore.Node = node
+	// Concurrent restores and placements of one group must not choose different nodes.
+	if err := state.SerializeTenant(tx, s.restore.Tenant); err != nil {
+		return err
+	}
 	return s.changeVolumes(tx, func(v *cluster.Volume) {
 		v.Made = v.Made || !s.restore.Intact // so that it is lost with its node
 		if !v.Shared() {

@@ -71,7 +71,8 @@ func (g *sharingGroup) visit(key string) bool {
 }
 
 func (g *sharingGroup) addVolume(v cluster.Volume, shared bool) {
-	if v.Node != "" && v.State != cluster.VolumeDeleting && g.visit(v.ID) {
+	// A lost volume keeps the id of its node, but the group must be free to be restored elsewhere.
+	if v.Node != "" && v.State != cluster.VolumeDeleting && v.State != cluster.VolumeLost && g.visit(v.ID) {
 		g.anchors = append(g.anchors, anchor{v.Node, "volume " + VolumeName(v) + " is on", v.Stays()})
 	}
 	if shared && g.visit("sharers/"+v.ID) {

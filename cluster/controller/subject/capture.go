@@ -114,7 +114,7 @@ func describe(r store.Reader, of cluster.Subject, volumes []cluster.Volume, own 
 	var users []string
 	if own {
 		users = []string{of.Instance.ID}
-		live.Capture.Instance, live.Node, live.SizeMiB = of.Instance.ID, of.Instance.Node, rootDiskMiB(*of.Instance)
+		live.Capture.Instance, live.Node, live.SizeMiB = of.Instance.ID, of.Instance.Node, RootDiskMiB(*of.Instance)
 	}
 	for _, v := range volumes {
 		if !v.Made {
@@ -156,8 +156,8 @@ func placeIn(v cluster.Volume, i *cluster.Instance) cluster.VolumePlace {
 	return v.Place
 }
 
-// rootDiskMiB is the size of a VM's root disk; zero if the instance has none.
-func rootDiskMiB(i cluster.Instance) int64 {
+// RootDiskMiB is the size of a VM's root disk; zero if the instance has none.
+func RootDiskMiB(i cluster.Instance) int64 {
 	if i.Kind != cluster.KindVM || i.Image == nil {
 		return 0
 	}

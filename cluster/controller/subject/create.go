@@ -269,10 +269,10 @@ func (b *builder) addOwnData() error {
 	own, err := b.ownParts(b.spec)
 	for _, part := range own {
 		if part.Role == cluster.PartRootDisk {
-			if least := b.leastMiB(part); least > rootDiskMiB(cluster.Instance{Kind: b.spec.Kind, Spec: b.spec, Image: b.image}) {
+			if least := b.leastMiB(part); least > RootDiskMiB(cluster.Instance{Kind: b.spec.Kind, Spec: b.spec, Image: b.image}) {
 				b.spec.Requirements.DiskMiB = least
 			}
-			part.SizeMiB = rootDiskMiB(cluster.Instance{Kind: b.spec.Kind, Spec: b.spec, Image: b.image})
+			part.SizeMiB = RootDiskMiB(cluster.Instance{Kind: b.spec.Kind, Spec: b.spec, Image: b.image})
 		}
 		b.restore.Parts = append(b.restore.Parts, part)
 	}

@@ -37,7 +37,7 @@ func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options Rollback
 			}
 		}
 	}
-	if err := cmp.Or(p.prepareInstance(), p.resetLost(t)); err != nil {
+	if err := cmp.Or(p.prepareInstance(), p.resetLost()); err != nil {
 		return r, err
 	}
 	if t.Instance != nil && slices.ContainsFunc(r.Parts, c.local) {
@@ -78,8 +78,12 @@ func (p *replacement) supersede(id *string, noun, name string) error {
 }
 
 // checkFailedAreCovered requires a new restore to cover all targets of the failed ones, so that
-// retrying the rest cannot mix two copies.
+// retrying the rest cannot mix two copies. Deleted volumes are exempt, because they return one by
+// one.
 func (p *replacement) checkFailedAreCovered() error {
+	if p.c.Source.Deletion != "" {
+		return nil
+	}
 	for _, id := range p.failed {
 		if old, err := state.Restores.Get(p.tx, id); err == nil {
 			for _, part := range Remaining(p.tx, old).Parts {
@@ -162,21 +166,51 @@ func (p *replacement) prepareInstance() error {
 	return cmp.Or(p.supersede(&i.Restoring, "instance", i.Name), p.checkPlace(title, i.Node, own), state.Instances.Put(p.tx, i))
 }
 
-// resetLost recreates lost volumes that are ephemeral or excluded from backups, so that their
-// instance can start on another node.
-func (p *replacement) resetLost(t Target) error {
-	for _, old := range t.Volumes {
-		v, err := state.Volumes.Get(p.tx, old.ID)
-		if err != nil || v.State != cluster.VolumeLost || t.Instance == nil || !v.Ephemeral && !v.NoBackup || ReplacesRootDisk(v, *t.Instance) {
-			continue
-		}
-		v.State, v.Reason, v.Node, v.Made, v.Revision, v.Source = cluster.VolumeAttached, "", "", false, 0, ""
-		p.restore.Warnings = append(p.restore.Warnings, fmt.Sprintf("volume %s is lost and has no copy, so it is created anew", state.VolumeName(v)))
-		if err := state.Volumes.Put(p.tx, v); err != nil {
-			return err
+// Dispensable reports whether a volume that is lost is recreated when other data of its instance is
+// restored.
+func Dispensable(v cluster.Volume, i cluster.Instance) bool {
+	return (v.Ephemeral || v.NoBackup) && !ReplacesRootDisk(v, i)
+}
+
+// resetLost recreates the users' lost volumes that are dispensable, so that they can start on
+// another node.
+func (p *replacement) resetLost() error {
+	for _, id := range p.users {
+		i, _ := state.PeekInstance(p.tx, id)
+		for _, v := range volumesOf(p.tx, id) {
+			if v.State != cluster.VolumeLost || !Dispensable(v, i) {
+				continue
+			}
+			_, _ = state.Volumes.Get(p.tx, v.ID) // protects it
+			v.State, v.Reason, v.Node, v.Made, v.Revision, v.Source = cluster.VolumeAttached, "", "", false, 0, ""
+			p.restore.Warnings = append(p.restore.Warnings, fmt.Sprintf("volume %s is lost and has no copy, so it is created anew", state.VolumeName(v)))
+			if err := state.Volumes.Put(p.tx, v); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// HasLostVolume reports whether an instance cannot start because one of its volumes is lost.
+func HasLostVolume(r store.Reader, instance string) bool {
+	for v := range state.Volumes.By(r, state.ByInstance, instance) {
+		if v.State == cluster.VolumeLost {
+			return true
+		}
+	}
+	return false
+}
+
+// HoldForRestore stops an instance that has lost its own data with its node, until a rollback
+// brings that back.
+func HoldForRestore(i *cluster.Instance, reason string, now time.Time) {
+	state.Enter(i, cluster.Stopped, reason, now)
+	i.Desired, i.Member.Restarting, i.Cause = cluster.WantStopped, false, cluster.CauseLocalData
+}
+
+func isHeldForRestore(i cluster.Instance) bool {
+	return i.State == cluster.Stopped && i.Node == "" && i.Cause == cluster.CauseLocalData && !i.Member.Kept
 }
 
 // stop stops an instance that may have been sent a start, and restarts a failed one. If a volume
@@ -189,11 +223,13 @@ func (p *replacement) stop(id string) error {
 	}
 	i, found := state.PeekInstance(p.tx, id)
 	switch {
+	case id == p.restore.Instance && isHeldForRestore(i):
+		state.Restart(&i, time.Now().UTC())
 	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil
 	case i.State == cluster.Missing:
 		return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost`", i.Name)
-	case i.State == cluster.Failed && (i.Job != "" || state.Crowded(p.tx, i, i.Node)):
+	case i.State == cluster.Failed && (i.Job != "" || state.Crowded(p.tx, i, i.Node) || HasLostVolume(p.tx, id)):
 		return nil
 	case i.Job != "":
 		return state.Conflictf("instance %s is using the data; wait until it has finished, or stop it with `ciao stop job %s`", i.Name, state.JobName(p.tx, i.Job))
@@ -230,7 +266,10 @@ func keep(tx store.Tx, r cluster.Restore, live Live) error {
 		Created: r.Created,
 	}
 	err := state.Snapshots.Add(tx, s)
-	if errors.Is(err, cluster.ErrOverQuota) {
+	switch {
+	case errors.Is(err, cluster.ErrOverQuota) && r.Source.Deletion != "":
+		return fmt.Errorf("cannot keep the present data as a snapshot (none is needed once the volume is detached, or after `ciao compose down`): %w", err)
+	case errors.Is(err, cluster.ErrOverQuota):
 		return fmt.Errorf("cannot keep the present data as a snapshot (--discard rolls back without one): %w", err)
 	}
 	return err

@@ -186,10 +186,10 @@ func (t Target) matchOwn(c Copy, r *cluster.Restore, used map[string]bool) error
 		case covering >= 0:
 			r.Warnings = append(r.Warnings, fmt.Sprintf("%s is not restored, because volume %s covers it now", part.Target, state.VolumeName(t.Volumes[covering])))
 			continue
-		case part.Role == cluster.PartRootDisk && c.leastMiB(part) > rootDiskMiB(i):
+		case part.Role == cluster.PartRootDisk && c.leastMiB(part) > RootDiskMiB(i):
 			return state.Conflictf("the root disk in %s has %d MiB; first run `ciao update instance %s --disk-mib %[2]d`", c.Title, c.leastMiB(part), i.Name)
 		case part.Role == cluster.PartRootDisk:
-			part.SizeMiB = rootDiskMiB(i)
+			part.SizeMiB = RootDiskMiB(i)
 		}
 		r.Instance, r.Parts = i.ID, append(r.Parts, part)
 	}

@@ -1,0 +1,77 @@
+package deletion
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// followData releases an attached volume whose restore has failed, and its instances, from the node
+// of that restore, so that they can go back to the node that has returned with the data. It changes
+// nothing if one of the instances has other data where it is.
+func followData(tx store.Tx, v *cluster.Volume, node string) (err error) {
+	if v.Instance == "" || v.Shared() || node == inCeph || v.Node == node || !hasFailedRestore(tx, *v) {
+		return nil
+	}
+	users := v.Users()
+	var instances []cluster.Instance
+	var volumes []cluster.Volume
+	for _, id := range users {
+		i, err := state.Instances.Get(tx, id)
+		if err != nil || i.Bound || !state.Ended(i.State) && i.State != cluster.Pending && i.State != cluster.Scheduled {
+			return nil
+		}
+		if i.Node != "" && i.Node != node {
+			instances = append(instances, i)
+		}
+		for other := range state.Volumes.By(tx, state.ByInstance, id) {
+			if other.Node == "" || other.Node == node || other.State == cluster.VolumeLost {
+				continue
+			}
+			hasOtherUsers := slices.ContainsFunc(other.Users(), func(id string) bool { return !slices.Contains(users, id) })
+			if hasOtherUsers || other.Stays() && !hasFailedRestore(tx, other) {
+				return nil
+			}
+			volumes = append(volumes, other)
+		}
+	}
+	for _, other := range volumes {
+		_, _ = state.Volumes.Get(tx, other.ID) // protects it
+		other.Node = ""
+		err = errors.Join(err, state.Volumes.Put(tx, other))
+	}
+	for _, i := range instances {
+		if state.Ended(i.State) {
+			state.LeaveNode(&i)
+		} else { // the reconciler withdraws it from its node
+			i.Generation++
+			state.Enter(&i, cluster.Pending, "it follows its data to another node", time.Now().UTC())
+		}
+		err = errors.Join(err, state.Instances.Put(tx, i))
+	}
+	v.Node = ""
+	return err
+}
+
+func hasFailedRestore(r store.Reader, v cluster.Volume) bool {
+	restore, err := state.Restores.Get(r, v.Restoring)
+	return err == nil && restore.State == cluster.CopyFailed
+}
+
+// isRestoring reports whether a tenant's volume or instance waits for a restore.
+func isRestoring(r store.Reader, tenant, noun, ref string) bool {
+	if noun == "volume" {
+		v, _ := state.PeekVolume(r, tenant, ref)
+		return v.Restoring != ""
+	}
+	i, err := state.Instances.Find(r, tenant, ref)
+	if err != nil {
+		return false
+	}
+	_, waits := state.RestoreOf(r, i)
+	return waits
+}
