@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/restore"
 	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -211,4 +212,39 @@ func TestSharingGroupIsRestoredOnOneNode(t *testing.T) {
 		w.expect("db", cluster.Active)
 		w.expect("worker", cluster.Active)
 	})
+}
+
+// Each volume, and the instance's own data, has a restore of its own, and the loop runs meanwhile.
+func TestAllDataOfALostNodeComesBackTogether(t *testing.T) {
+	for _, want := range []cluster.State{cluster.Active, cluster.Stopped} {
+		inWorld(t, func(w *world) {
+			w.withDatabase()
+			w.ok(w.backUp("nightly", "db"))
+			if want == cluster.Stopped {
+				w.ok(w.change("db", stopped))
+				w.pass(3)
+			}
+			w.must(func(tx store.Tx) error {
+				n, _ := state.Nodes.Get(tx, "b")
+				n.ID = "c"
+				return state.Nodes.Put(tx, n)
+			})
+			w.setNode("a", cluster.NodeMissing, true)
+			w.mu.Lock()
+			clear(w.running)
+			clear(w.data)
+			w.mu.Unlock()
+			report, err := recovery.Abandon(w.Context(), w.db, "a", true)
+			if err != nil || len(report.Restores) != 3 || len(report.Unrestored) > 0 {
+				w.Fatalf("got %+v, %v", report, err)
+			}
+			w.pass(10)
+			for _, id := range report.Restores {
+				if r := w.expectRestore(id, cluster.CopyReady, true); r.Node == "a" || r.Node != w.instance("db").Node {
+					w.Errorf("%s is restored on node %q, and the instance is on %q", r.Target, r.Node, w.instance("db").Node)
+				}
+			}
+			w.expect("db", want)
+		})
+	}
 }

@@ -105,7 +105,9 @@ func homeOf(r store.Reader, i cluster.Instance) string {
 	for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
 		nodes = append(nodes, v.Node)
 	}
-	return cmp.Or(slices.DeleteFunc(append(nodes, request.Beside), func(id string) bool { return isLost(r, id) })...)
+	own, _ := state.Restores.Get(r, i.Restoring)
+	nodes = append(nodes, own.Node, i.Spec.Requirements.Node, request.Beside) // a lost volume hides these in the request
+	return cmp.Or(slices.DeleteFunc(nodes, func(id string) bool { return isLost(r, id) })...)
 }
 
 func isLost(r store.Reader, node string) bool {
