@@ -180,10 +180,13 @@ func succeed(tx store.Tx, s cluster.Snapshot, of cluster.Subject, result task.Re
 		return fmt.Errorf("%s %s %w: it has neither volumes nor VOLUME directories", noun, name, subject.ErrNoData)
 	}
 	s.State, s.Reason, s.Progress = cluster.CopyReady, "", cluster.CopyProgress{}
+	exempt := subject.Exempt(s)
 	s.Subject, s.Parts, s.SizeMiB = of, result.Parts, 0
 	s.Pause, s.Taken = cluster.Duration(result.Pause), cmp.Or(result.Taken, time.Now()).UTC()
 	for _, part := range s.Parts {
-		s.SizeMiB += min(max(part.SizeMiB, 0), cluster.MaxVolumeMiB)
+		if !exempt {
+			s.SizeMiB += min(max(part.SizeMiB, 0), cluster.MaxVolumeMiB)
+		}
 	}
 	for _, warning := range result.Warnings[:min(len(result.Warnings), cluster.MaxProblems)] {
 		s.Warnings = append(slices.Clip(s.Warnings), state.Clip(warning))

@@ -265,6 +265,9 @@ func keep(tx store.Tx, r cluster.Restore, live Live) error {
 		Restore: r.ID,
 		Created: r.Created,
 	}
+	if r.Source.Deletion != "" && needsExemption(tx, s) {
+		s.SizeMiB = 0
+	}
 	err := state.Snapshots.Add(tx, s)
 	switch {
 	case errors.Is(err, cluster.ErrOverQuota) && r.Source.Deletion != "":
