@@ -26,7 +26,7 @@ var Instances = Noun[api.Instance]{
 		"ports":      func(i api.Instance) string { return PublishedPorts(i.Ports) },
 		"memory":     func(i api.Instance) string { return MiB(i.MemoryMiB) },
 		"resize":     resize,
-		"disk":       func(i api.Instance) string { return MiB(i.DiskMiB) },
+		"disk":       instanceDisk,
 		"age":        func(i api.Instance) string { return Age(i.Created) },
 	},
 	List: func(c *client.Client, ctx context.Context) ([]api.Instance, error) {
@@ -207,4 +207,12 @@ func CNCIRole(c api.CNCI) string {
 		return "standby"
 	}
 	return "gateway"
+}
+
+// instanceDisk explains a VM without a reservation, whose disk is not empty.
+func instanceDisk(i api.Instance) string {
+	if i.Kind == cluster.KindVM && i.DiskMiB == 0 {
+		return "the size of its image or boot volume"
+	}
+	return MiB(i.DiskMiB)
 }
