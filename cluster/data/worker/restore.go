@@ -104,7 +104,7 @@ func (j job) stageAndCommit(ctx context.Context, request task.Restore, staging, 
 			if removal := os.Remove(name); removal != nil && !errors.Is(removal, fs.ErrNotExist) {
 				return record, task.Interrupted(err)
 			}
-			return record, cluster.DiskFull(staging, err)
+			return record, fullDisk(err)
 		}
 	}
 	if err := j.commit(context.WithoutCancel(ctx), request.ID, record, staging, done); err != nil {
@@ -143,7 +143,7 @@ func (j job) stage(ctx context.Context, request task.Restore, staging string) (j
 		return record, err
 	}
 	if err := errors.Join(j.discardRestore(ctx, request.ID), os.Mkdir(staging, 0o711)); err != nil {
-		return record, cluster.DiskFull(staging, err)
+		return record, fullDisk(err)
 	}
 	var total, done int64
 	for _, part := range record.Parts {
@@ -160,7 +160,7 @@ func (j job) stage(ctx context.Context, request task.Restore, staging string) (j
 		}
 		done += part.Bytes
 	}
-	return record, cluster.DiskFull(staging, prefill.Flush(staging))
+	return record, fullDisk(prefill.Flush(staging))
 }
 
 // planRestore chooses the parts to stage. It leaves out the directories that an existing container
@@ -215,14 +215,14 @@ func (j job) stagePart(ctx context.Context, request task.Restore, staged *staged
 	inCeph := part.Storage == cluster.StorageCeph
 	if inCeph {
 		if err := statefile.Write(filepath.Join(filepath.Dir(directory), cephFile), nil, true); err != nil {
-			return cluster.DiskFull(directory, err)
+			return fullDisk(err)
 		}
 	}
 	if inCeph && request.Source.Snapshot != "" {
 		return j.stageCeph(ctx, request.ID, part, storage.File{})
 	}
 	if err := os.Mkdir(directory, 0o711); err != nil {
-		return cluster.DiskFull(directory, err)
+		return fullDisk(err)
 	}
 	switch {
 	case request.Source.Snapshot != "":

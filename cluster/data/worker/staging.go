@@ -81,7 +81,7 @@ func (j job) stageBackup(ctx context.Context, id string, what task.Capture) (*st
 	if slices.ContainsFunc(what.Volumes, func(p cluster.Part) bool { return p.Storage == cluster.StorageCeph }) {
 		err := j.dropClones(ctx, id) // of an interrupted attempt
 		if err == nil {
-			err = cluster.DiskFull(area, os.WriteFile(filepath.Join(area, id+clonesSuffix), nil, 0o600))
+			err = fullDisk(os.WriteFile(filepath.Join(area, id+clonesSuffix), nil, 0o600))
 		}
 		if err != nil {
 			s.unlock()
@@ -113,7 +113,7 @@ func (s *stagedBackup) directory(part cluster.Part) (string, error) {
 		directory = filepath.Join(top, partName(part))
 	}
 	if err := os.MkdirAll(directory, 0o700); err != nil {
-		return "", cluster.DiskFull(s.area, err)
+		return "", fullDisk(err)
 	}
 	return directory, os.Chtimes(top, time.Time{}, time.Now())
 }

@@ -100,6 +100,9 @@ func (j job) run(ctx context.Context, request task.Request) (task.Result, error)
 	return task.Result{}, fmt.Errorf("%w: this node's version does not support the task; upgrade the node", cluster.ErrInvalid)
 }
 
+// fullDisk is cluster.DiskFull for tenants, to whom the node's paths mean nothing.
+func fullDisk(err error) error { return cluster.DiskFull("its node", err) }
+
 // job is a task in progress.
 type job struct {
 	Config
