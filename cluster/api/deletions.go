@@ -60,6 +60,7 @@ const (
 	UndoPlain       UndoMode = "plain"
 	UndoReplace     UndoMode = "replace"     // a new instance takes its name at once
 	UndoUnsupported UndoMode = "unsupported" // its node is too old to keep it
+	UndoUnlikely    UndoMode = "unlikely"    // its node is short of disk space
 	UndoPurged      UndoMode = "purged"      // Name is the number of deletions
 )
 

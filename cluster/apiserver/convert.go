@@ -9,7 +9,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 )
@@ -23,7 +22,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 	return api.Instance{
 		Resize:  resizeOf(i.Resize),
 		Outage:  outage,
-		KeptFor: s.keptFor(deletion.OfInstance(controller.View(cases), cases.Site(), i)),
+		KeptFor: s.keptFor(s.instanceOutlook(i)),
 		Restore: controller.RestoreOf(cases, i),
 		ID:      i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),

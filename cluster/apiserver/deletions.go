@@ -86,6 +86,26 @@ func deletionOf(d cluster.Deletion) api.Deletion {
 	return shown
 }
 
+func (s *Server) volumeOutlook(v cluster.Volume) deletion.Outlook {
+	outlook := deletion.OfVolume(controller.View(s.config.Controller), s.config.Controller.Site(), v)
+	if v.Shared() {
+		return outlook
+	}
+	return s.onNode(v.Node, outlook)
+}
+
+func (s *Server) instanceOutlook(i cluster.Instance) deletion.Outlook {
+	return s.onNode(i.Node, deletion.OfInstance(controller.View(s.config.Controller), s.config.Controller.Site(), i))
+}
+
+func (s *Server) onNode(node string, outlook deletion.Outlook) deletion.Outlook {
+	if outlook != deletion.Kept {
+		return outlook
+	}
+	sample, _ := s.config.Controller.NodeStatistics(node)
+	return outlook.Given(sample.Disk)
+}
+
 // keptFor returns how long data will be kept after its deletion, given its outlook.
 func (s *Server) keptFor(outlook deletion.Outlook) cluster.Duration {
 	if outlook != deletion.Kept {
@@ -103,8 +123,11 @@ const maxUndos = 20
 // tellUndo tells the caller how to recover the data that it has deleted.
 func tellUndo(ctx context.Context, outlook deletion.Outlook, undo api.Undo) {
 	c := callOf(ctx)
-	if outlook == deletion.TooOld {
+	switch outlook {
+	case deletion.TooOld:
 		undo.How = api.UndoUnsupported
+	case deletion.NoRoom:
+		undo.How = api.UndoUnlikely
 	}
 	if len(c.undos) >= maxUndos {
 		undo.Name = "*"
@@ -118,7 +141,7 @@ func (s *Server) tellUndoInstances(ctx context.Context, deleted ...cluster.Insta
 	view := controller.View(s.config.Controller)
 	for _, i := range deleted {
 		undo := api.Undo{Type: "instance", Name: i.Name, How: api.UndoPlain}
-		outlook := deletion.OfInstance(view, s.config.Controller.Site(), i)
+		outlook := s.instanceOutlook(i)
 		if outlook == deletion.Nothing {
 			continue
 		}

@@ -7,7 +7,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
@@ -52,7 +51,7 @@ func (s *Server) deleteVolume(ctx context.Context, in *removal) (cluster.Volume,
 	in.note(ctx)
 	v, err := controller.DeleteVolume(ctx, cases, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
 	if err == nil {
-		tellUndo(ctx, deletion.OfVolume(controller.View(cases), cases.Site(), v), api.Undo{Type: "volume", Name: state.VolumeName(v), How: api.UndoPlain})
+		tellUndo(ctx, s.volumeOutlook(v), api.Undo{Type: "volume", Name: state.VolumeName(v), How: api.UndoPlain})
 	}
 	return v, err
 }
@@ -96,7 +95,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		Subpath:     v.Place.Subpath,
 		SharedBy:    sharersOf(v),
 		Ephemeral:   v.Ephemeral,
-		KeptFor:     s.keptFor(deletion.OfVolume(controller.View(s.config.Controller), s.config.Controller.Site(), v)),
+		KeptFor:     s.keptFor(s.volumeOutlook(v)),
 		Reason:      v.Reason,
 		Restore:     v.Restoring,
 		Created:     v.Created,

@@ -63,7 +63,7 @@ func (u *Undos) Sentences(ciao string) (lines []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, noun := range []string{"volume", "instance", "tenant", "node"} {
-		for _, how := range []api.UndoMode{api.UndoPlain, api.UndoReplace, api.UndoUnsupported, api.UndoPurged} {
+		for _, how := range []api.UndoMode{api.UndoPlain, api.UndoReplace, api.UndoUnsupported, api.UndoUnlikely, api.UndoPurged} {
 			var names []string
 			for _, undo := range u.all {
 				if undo.Type == noun && undo.How == how {
@@ -87,6 +87,9 @@ func undoSentences(ciao, noun string, how api.UndoMode, names []string) (lines [
 	case how == api.UndoUnsupported && (more || len(names) > 0):
 		which := cmp.Or(strings.Join(names, ", "), "…")
 		return []string{fmt.Sprintf("the data of %s %s cannot be undeleted, because its node runs a release that does not keep deleted data", noun, which)}
+	case how == api.UndoUnlikely && (more || len(names) > 0):
+		which := cmp.Or(strings.Join(names, ", "), "…")
+		return []string{fmt.Sprintf("the data of %s %s probably cannot be undeleted, because its node is short of disk space", noun, which)}
 	case len(names) > 0 && how == api.UndoReplace:
 		lines = []string{command + " --replace"}
 	case len(names) > 0:

@@ -1,6 +1,7 @@
 package nouns
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -16,5 +17,13 @@ func TestDiskOfAVMIsNeverShownAsEmpty(t *testing.T) {
 		if got := Instances.Values["disk"](i); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestUndoIsNotPromisedOnAFullNode(t *testing.T) {
+	var undos Undos
+	undos.Add(api.Undo{Type: "volume", Name: "pg", How: api.UndoUnlikely})
+	if got := undos.Sentences("ciao"); len(got) != 1 || !strings.Contains(got[0], "volume pg probably cannot be undeleted") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -16,7 +16,17 @@ const (
 	Nothing Outlook = iota // it has no data, or that is purged
 	Kept
 	TooOld // its node cannot keep it
+	NoRoom // its node is so short of disk space that it will erase the data at once
 )
+
+// Given refines an outlook with the last measurement of the node's disk. Package trash keeps a
+// tenth of a disk free, or 2 GiB if that is less.
+func (o Outlook) Given(disk cluster.Amount) Outlook {
+	if o == Kept && disk.AvailableMiB >= 0 && disk.AvailableMiB < min(disk.TotalMiB/10, 2<<10) {
+		return NoRoom
+	}
+	return o
+}
 
 // OfInstance predicts what becomes of an instance's own data.
 func OfInstance(r store.Reader, site state.Site, i cluster.Instance) Outlook {

@@ -141,7 +141,7 @@ func checkNode(r store.Reader, d cluster.Deletion) error {
 }
 
 func (u *undeletion) taken(name string) error {
-	remedy := "use --as to give it another name, or --replace to put it in the place of the present one"
+	remedy := "give it another name (--as), or replace the present one (--replace)"
 	if u.As != "" {
 		remedy = "choose another"
 	}

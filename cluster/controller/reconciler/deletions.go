@@ -100,7 +100,12 @@ func (keep retention) strayOrder(view store.Reader, node, id string) payload.Vol
 
 // recordVolume records that a node, or Ceph, keeps the data of a volume.
 func (keep retention) recordVolume(tx store.Tx, id string, v cluster.Volume, node string) error {
-	return copies.RecordDeletion(tx, copies.DeletedVolume(id, v, node), time.Duration(keep), keep.keeps(v))
+	d := copies.DeletedVolume(id, v, node)
+	hadData := v.Made && v.Restoring == "" && !v.Shared()
+	if id == "" && hadData && keep.keeps(v) && state.NodeHas(tx, node, cluster.FeatureUndelete) {
+		return state.PutEvent(tx, copies.DeletionEvent(d, cluster.Warning, "DataPurged", "was not kept: its node's disk is short of space, or the data was missing."))
+	}
+	return copies.RecordDeletion(tx, d, time.Duration(keep), keep.keeps(v))
 }
 
 // recordUnreported records the data of a volume that is removed without an order: in Ceph, or on a

@@ -75,6 +75,23 @@ func TestDeletionOnALostNode(t *testing.T) {
 	}
 }
 
+func TestVolumeThatItsNodeHasNotKeptGetsAnEvent(t *testing.T) {
+	for _, test := range []struct {
+		volume cluster.Volume
+		events int
+	}{{cluster.Volume{Made: true}, 1}, {cluster.Volume{}, 0}, {cluster.Volume{Made: true, Purge: true}, 0}} {
+		db := openRows(t, memstore.New())
+		_, err := db.Update(t.Context(), func(tx store.Tx) error {
+			err := state.Nodes.Put(tx, cluster.Node{ID: "full", Features: cluster.Features()})
+			return errors.Join(err, retention(time.Hour).recordVolume(tx, "", test.volume, "full"))
+		})
+		require.NoError(t, err)
+		if got := state.Events.Len(db.Latest()); got != test.events {
+			t.Errorf("%+v: got %d events", test.volume, got)
+		}
+	}
+}
+
 // An instance is placed back on its lost node before that node has reported the old copy.
 func TestOldCopyOfAnInstanceIsDeletedForItsRestore(t *testing.T) {
 	db := openRows(t, memstore.New())

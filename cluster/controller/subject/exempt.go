@@ -7,7 +7,7 @@ import (
 )
 
 // Exempt reports whether a snapshot does not count against the quota disk_mib. An undeletion must
-// work at a full quota, so the snapshot of the volume that it replaces is exempt if it does not fit.
+// work at a full quota, so the snapshot of the volume that it replaces is exempt if need be.
 func Exempt(s cluster.Snapshot) bool {
 	return s.Restore != "" && s.Subject.Instance == nil && s.SizeMiB == 0
 }
