@@ -267,7 +267,7 @@ volumes: {outer: {external: true, name: shop-outer}}
 	says(t, 3, "compose port cache 6379", `publishes none`)
 	says(t, 0, "compose up", `cache +started +running +\S+:6379`)
 	says(t, 0, "compose up --force-recreate", `cache +recreated`)
-	says(t, 4, "compose up --scale cache=0", "nothing was changed.*use --force")
+	says(t, 4, "compose up --scale cache=0", "nothing was changed.*scaling cache from 1 to 0.*use --force")
 	rewrite(t, text, "A=1", "A=2")
 	says(t, 0, "compose up", `cache +changed`)
 	if identity() != first {

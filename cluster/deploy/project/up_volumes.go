@@ -24,7 +24,11 @@ func workloadOf(files *config.Files, s config.Service) *cluster.WorkloadSpec {
 func (u *upRun) explain(name string, found cluster.Diagnosis) error {
 	own := u.project.Files.Services[u.entryOf(name)].Aliases[0]
 	other, inProject := u.before.Service(found.Service)
-	switch {
+	present, _ := u.before.Service(name)
+	switch count := u.project.Files.Services[u.entryOf(name)].Count; {
+	case found.Cause == cluster.CauseLocalData && count != nil && *count < present.Count:
+		return conflict("scaling %s from %d to %d would discard the data in a VOLUME of its image; to do so, use --force: "+
+			"--dry-run shows the instances, and `ciao undelete instance` brings one back", own, present.Count, *count)
 	case found.Cause == cluster.CauseLocalData:
 		return conflict("this change of %s would discard the data in a VOLUME of its image; to keep it, first run up with "+
 			"an unused volume at that path as the only change (an anonymous one for several replicas), which copies the data; "+
