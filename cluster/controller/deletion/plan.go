@@ -67,9 +67,23 @@ func (p *decision) remind(at time.Time) {
 	}
 }
 
+// A tenant's deleted data may add up to dataAllowance times its disk quota, so that repeatedly
+// deleting the empty successors of a volume does not purge its data. Nodes evict deleted data when
+// they need the space. Ceph does not, so data in Ceph counts cephWeight times.
+const (
+	dataAllowance = 10
+	cephWeight    = 5
+)
+
+func weightMiB(d cluster.Deletion) int64 {
+	if d.Node == inCeph {
+		return cephWeight * SizeMiB(d)
+	}
+	return SizeMiB(d)
+}
+
 // excess purges a tenant's oldest deletions until the rest fit its limits: the number and size of
-// their rows, and a data allowance of twice its disk quota, so that deleting the successors of
-// deleted data does not purge that data. The newest deletion is always kept.
+// their rows, and dataAllowance. The newest deletion is always kept.
 // Awaited deletions have a separate allowance, so that deleting the volume or instance that they
 // replace cannot purge them. Superseded deletions may hold a tenant's newest data, and no tenant
 // can cause them, so they are exempt from the data allowance, and the last to go for other limits.
@@ -90,23 +104,23 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 		case d.Superseded:
 			superseded = append(superseded, d)
 		default:
-			if dataMiB += SizeMiB(d); n > len(superseded) {
+			if dataMiB += weightMiB(d); n > len(superseded) {
 				purgeable = append(purgeable, d)
 			}
 		}
 	}
 	for _, d := range slices.Backward(slices.Concat(superseded, purgeable)) {
-		why := "the tenant's deleted data exceeds twice its quota disk_mib"
+		why := "the tenant's deleted data exceeds what its quota disk_mib allows"
 		switch {
 		case !limits["stored_deletions"].Allows(held.Rows):
 			why = "the tenant has reached its quota stored_deletions"
 		case !limits["stored_deletions_mib"].Allows((held.Bytes + 1<<20 - 1) >> 20):
 			why = "the tenant has reached its quota stored_deletions_mib"
-		case d.Superseded, tenant.Quota.DiskMiB.Allows((dataMiB + 1) / 2):
+		case d.Superseded, tenant.Quota.DiskMiB.Allows((dataMiB + dataAllowance - 1) / dataAllowance):
 			return steps
 		}
 		row, _ := json.Marshal(d) // it was read from JSON
-		held.Rows, held.Bytes, dataMiB = held.Rows-1, held.Bytes-int64(len(row)), dataMiB-SizeMiB(d)
+		held.Rows, held.Bytes, dataMiB = held.Rows-1, held.Bytes-int64(len(row)), dataMiB-weightMiB(d)
 		steps = append(steps, step{id: d.ID, why: why})
 	}
 	return steps

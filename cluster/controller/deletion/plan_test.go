@@ -110,10 +110,26 @@ func TestBoundsPurgeTheOldest(t *testing.T) {
 		return state.SetAllowances(tx, w.tenant.ID, map[string]cluster.Limit{"stored_deletions": 3})
 	})
 	w.plans("purge age-3")
-	for quota, want := range map[cluster.Limit][]string{10: {"purge age-2", "purge age-3"}, 1: {"purge age-1", "purge age-2", "purge age-3"}} {
+	for quota, want := range map[cluster.Limit][]string{2: {"purge age-2", "purge age-3"}, 1: {"purge age-1", "purge age-2", "purge age-3"}} {
 		w.tenant.Quota.DiskMiB = quota
 		w.change(func(tx store.Tx) error { return state.Tenants.Put(tx, w.tenant) })
 		w.plans(want...)
+	}
+}
+
+// A volume fills the quota. It is deleted by mistake, and so are its empty successors.
+func TestSuccessorsDoNotPurgeTheRealData(t *testing.T) {
+	for node, successors := range map[string]int{"here": 9, inCeph: 1} {
+		w := newWorld(t)
+		w.tenant.Quota.DiskMiB = 10
+		w.change(func(tx store.Tx) error { return state.Tenants.Put(tx, w.tenant) })
+		w.deleted("real", node, 2)
+		for range successors {
+			w.deleted("empty", node, 1)
+		}
+		w.plans()
+		w.deleted("empty", node, 0)
+		w.plans("purge real")
 	}
 }
 
@@ -220,7 +236,9 @@ func TestCoveredDataIsNotConsumed(t *testing.T) {
 func TestReplacedDataDoesNotPurgeWhatIsUndeleted(t *testing.T) {
 	w := newWorld(t)
 	wanted := w.deleted("data", "here", 2)
-	w.deleted("old", "here", 3)
+	for range 11 { // with the present volume, they fill the allowance
+		w.deleted("old", "here", 3)
+	}
 	w.deleted("older", "here", 4)
 	present := cluster.Volume{ID: uuid.NewString(), Name: "data", Tenant: w.tenant.ID, SizeMiB: 10, State: cluster.VolumeAvailable}
 	w.tenant.Quota.DiskMiB = 12
@@ -297,7 +315,7 @@ func TestDataOfAReturnedNodeIsPurgedLast(t *testing.T) {
 		d.Superseded = true
 		w.change(func(tx store.Tx) error { return state.Deletions.Put(tx, d) })
 	}
-	for quota, want := range map[cluster.Limit][]string{10: nil, 1: {"purge older"}} {
+	for quota, want := range map[cluster.Limit][]string{2: nil, 1: {"purge older"}} {
 		w.tenant.Quota.DiskMiB = quota
 		w.change(func(tx store.Tx) error { return state.Tenants.Put(tx, w.tenant) })
 		w.plans(want...)
