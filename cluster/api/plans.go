@@ -19,6 +19,8 @@ type PlanRequest struct {
 	Recreate  []string          `json:"recreate,omitempty" doc:"names of listed services that the client will delete first; the quota must allow their new instances"`
 	Force     bool              `json:"force,omitempty" doc:"allow pruning to discard data that is on no volume"`
 	TakeOver  bool              `json:"take_over,omitempty" doc:"allow changes of services and jobs that belong to another project"`
+
+	Repositories []CreateRepository `json:"repositories,omitempty" maxItems:"16" doc:"created or updated, without being opened; needs the role owner"`
 }
 
 // ComposeLabel marks the services of a Compose project. They are pruned only if PruneOnly names
@@ -55,6 +57,8 @@ type Plan struct {
 	Unused   []string    `json:"unused,omitempty" doc:"the images in the request's collect that nothing uses"`
 	Secrets  []PutResult `json:"secrets,omitempty" doc:"one for each secret of the request, in its order"`
 	Platform string      `json:"platform,omitempty" doc:"the platform that uploaded container images must have, such as linux/amd64"`
+
+	Repositories []Applied `json:"repositories,omitempty" doc:"one for each repository of the request, in its order"`
 }
 
 // PlanStep says what would happen to one service or job.
@@ -82,11 +86,13 @@ const (
 	PlanRecipes  = "recipes"
 	PlanServices = "services"
 	PlanJobs     = "jobs"
+
+	PlanRepositories = "repositories"
 )
 
 // PlanRefusal is a part of a [PlanRequest] that would fail.
 type PlanRefusal struct {
-	List    string  `json:"list" enum:"prune,images,secrets,volumes,workloads,recipes,services,jobs,instances" doc:"the list that contains the request"`
+	List    string  `json:"list" enum:"prune,images,secrets,volumes,workloads,recipes,services,jobs,instances,repositories" doc:"the list that contains the request"`
 	Index   int     `json:"index" doc:"index of the request in its list, from 0"`
 	Problem Problem `json:"problem" doc:"the error that the request would get"`
 }

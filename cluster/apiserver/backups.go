@@ -62,8 +62,11 @@ func (s *Server) createRepository(ctx context.Context, in *creation[api.CreateRe
 	if scopeOf(ctx) == controller.Operator {
 		return cluster.Repository{}, fmt.Errorf("%w: an operator must say for which tenant, with --tenant, or back up all of them with --cluster", cluster.ErrInvalid)
 	}
-	wanted := cluster.Repository{Tenant: scopeOf(ctx), Name: in.Body.Name, Address: in.Body.Address, Trusted: callerOf(ctx).Operator}
-	return s.config.Backups.Create(ctx, wanted, settingsOf(in.Body.RepositorySettings))
+	return s.config.Backups.Create(ctx, newRepository(ctx, in.Body), settingsOf(in.Body.RepositorySettings))
+}
+
+func newRepository(ctx context.Context, request api.CreateRepository) cluster.Repository {
+	return cluster.Repository{Tenant: scopeOf(ctx), Name: request.Name, Address: request.Address, Trusted: callerOf(ctx).Operator}
 }
 
 func (s *Server) updateRepository(ctx context.Context, in *updateRepository) (cluster.Repository, error) {

@@ -38,12 +38,26 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.P
 	}
 	found, err := s.planner().Plan(ctx, tenant, request)
 	shown := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}, Platform: "linux/" + runtime.GOARCH}
+	var repositories []api.Applied
+	if len(body.Repositories) > 0 { // a comparison would confirm a guessed password
+		err = cmp.Or(callerOf(ctx).Check("update-repository", tenant), err)
+	}
+	for n := 0; n < len(body.Repositories) && err == nil; n++ {
+		wanted := body.Repositories[n]
+		missing, fields, err := s.config.Backups.Compare(ctx, newRepository(ctx, wanted), settingsOf(wanted.RepositorySettings))
+		if err != nil {
+			found.Refusals = append(found.Refusals, plan.Refusal{List: api.PlanRepositories, Index: n, Err: err})
+		} else {
+			repositories = append(repositories, appliedOf(plan.Change{Created: missing, Fields: fields}))
+		}
+	}
 	shown.Refusals = each(found.Refusals, func(r plan.Refusal) api.PlanRefusal {
 		return api.PlanRefusal{List: r.List, Index: r.Index, Problem: *s.translate(ctx, r.Err)}
 	})
 	if err != nil || len(shown.Refusals) > 0 {
 		return shown, err
 	}
+	shown.Repositories = repositories
 	shown.Unused, shown.Secrets = found.Unused, each(found.Secrets, func(c plan.Change) api.PutResult { return appliedOf(c).Result })
 	for _, step := range found.Pruned {
 		shown.Prune = append(shown.Prune, stepOf(step, step.Project, api.Applied{Result: api.PlanDeleted, Fields: []string{}, Notes: step.Service.Notes}))

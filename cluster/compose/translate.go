@@ -42,6 +42,9 @@ func translate(r *report, from *source, known existing) *Project {
 	t.listForeign()
 	t.judgeNetworks()
 	t.judgeKeys(t.written, nil, "")
+	if x, _ := t.written["x-ciao"].(map[string]any); x["repositories"] != nil {
+		t.refuse(key{"x-ciao", "repositories"}, "a repository backs up the whole tenant, not one project; declare it under `repositories` in a manifest, for `ciao apply`")
+	}
 	t.out.Notes = t.noteLines()
 	return t.out
 }

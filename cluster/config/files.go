@@ -26,12 +26,12 @@ type Files struct {
 
 	translated                           bool
 	workloads, instances, services, jobs []part
-	volumes                              []part
+	volumes, repositories                []part
 
 	// the file that has each name
 	workloadFiles map[workloadKey]string
 	instanceFiles map[string]string
-	ownerFiles    map[string]string // by "service NAME", "job NAME" or "volume NAME"
+	ownerFiles    map[string]string // by kind and name, such as "service web"
 }
 
 // workloadKey identifies a workload: a public and a private one may have the same name.

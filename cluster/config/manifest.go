@@ -20,6 +20,8 @@ type Manifest struct {
 	Services  []Service
 	Jobs      []Job
 	Volumes   []Volume
+
+	Repositories []Repository
 }
 
 // Volume is an entry of a manifest's volumes. It is created if it is missing, and never changed.
@@ -63,6 +65,8 @@ type manifestFile struct {
 	Services  []Service      `yaml:"services" like:"{name: web, workload: web, count: 3}"`
 	Jobs      []Job          `yaml:"jobs" like:"{name: report, workload: report, schedule: '@daily'}"`
 	Volumes   []Volume       `yaml:"volumes" like:"{name: data, size_mib: 1024}"`
+
+	Repositories []repositoryFile `yaml:"repositories" like:"{name: offsite, address: 's3:https://HOST/BUCKET', password_file: offsite.key}"`
 }
 
 // shownList is the output of `ciao list`. Its items are read one by one.
@@ -156,6 +160,9 @@ func (f *Files) add(name string, data []byte, onDisk bool) error {
 		for _, in := range f.volumes {
 			r.add(in, "", "a manifest's volumes are created by `ciao apply -f FILE`, together with the workloads")
 		}
+		for _, in := range f.repositories {
+			r.add(in, "", "repositories are created by `ciao apply -f FILE`, together with the workloads")
+		}
 		if len(f.Workloads)+len(f.Instances)+len(f.Services)+len(f.Jobs) == before {
 			return invalid(name, errors.New("the file has no workload"))
 		}
@@ -198,7 +205,7 @@ func writtenFor(document yamlfile.Document) string {
 
 // isManifest takes volumes for a manifest's only where nothing else suggests a workload.
 func isManifest(document yamlfile.Document) bool {
-	return slices.ContainsFunc([]string{"workloads", "instances", "services", "jobs", "items"}, document.Has) ||
+	return slices.ContainsFunc([]string{"workloads", "instances", "services", "jobs", "repositories", "items"}, document.Has) ||
 		document.Has("volumes") && !slices.ContainsFunc([]string{"kind", "image", "workload", "requirements", "command"}, document.Has)
 }
 
@@ -259,6 +266,9 @@ func (r *reading) document(document yamlfile.Document, workload func(yamlfile.Do
 		}
 		for i, v := range file.Volumes {
 			r.volume(v, part{r.name, places, fmt.Sprintf("volumes[%d]", i)})
+		}
+		for i, repository := range file.Repositories {
+			r.repository(repository, part{r.name, places, fmt.Sprintf("repositories[%d]", i)})
 		}
 	}
 }

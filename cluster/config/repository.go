@@ -6,19 +6,82 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/textfile"
+	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
+
+// Repository is an entry of a manifest's repositories, with the content of the files that it names.
+type Repository struct {
+	Name     string            `yaml:"name"`
+	Address  string            `yaml:"address"`
+	Schedule string            `yaml:"schedule"`
+	TimeZone string            `yaml:"time_zone"`
+	Keep     cluster.Retention `yaml:"keep" want:"a mapping, such as {daily: 7, weekly: 4}"`
+
+	// Each is nil if the entry names no such file.
+	Password    *string        `yaml:"-"`
+	Credentials *S3Credentials `yaml:"-"`
+	CA          *string        `yaml:"-"`
+}
+
+type repositoryFile struct {
+	Repository
+	PasswordFile    string `yaml:"password_file"`
+	CredentialsFile string `yaml:"credentials_file"`
+	CAFile          string `yaml:"ca_file"`
+}
+
+// InRepository prefixes err with the file and line of a key of Repositories[n]. The key may be empty.
+func (f *Files) InRepository(n int, key string, err error) error {
+	return in(f.repositories, n, key, err)
+}
+
+// repository leaves the address, schedule and retention to the controller's check.
+func (r *reading) repository(file repositoryFile, in part) {
+	if len(r.malformed) > 0 || r.stopped() {
+		return
+	}
+	problems := r.claimName("repository", file.Name)
+	problems.AddIf(file.Address == "", "address", "is missing; write s3:https://HOST/BUCKET[/PATH]")
+	for _, p := range problems {
+		r.add(in, p.Path, p.Problem)
+	}
+	file.Password = sideFile(r, in, "password_file", file.PasswordFile, parsePassword)
+	file.Credentials = sideFile(r, in, "credentials_file", file.CredentialsFile, parseS3Credentials)
+	file.CA = sideFile(r, in, "ca_file", file.CAFile, textfile.Decode)
+	r.Repositories, r.repositories = append(r.Repositories, file.Repository), append(r.repositories, in)
+}
+
+// sideFile parses the file that a repository's key names. It returns nil if the key is absent.
+func sideFile[T any](r *reading, in part, key, name string, parse func([]byte) (T, error)) *T {
+	if !in.has(key) {
+		return nil
+	}
+	var parsed T
+	path, data, err := r.side.read(name, MaxFile, "`ciao create repository`")
+	if err == nil {
+		parsed, err = parse(data)
+		err = cluster.Wrap(err, "%s", path)
+	}
+	if err != nil {
+		r.add(in, key, err.Error())
+	}
+	return &parsed
+}
 
 // S3Credentials authenticate to an S3 server.
 type S3Credentials struct{ AccessKeyID, SecretAccessKey, SessionToken, Region string }
 
 // LoadS3Credentials reads an env file with the AWS_* variables that restic uses. It ignores others.
-func LoadS3Credentials(name string) (S3Credentials, error) { return load(name, parseS3Credentials) }
+func LoadS3Credentials(name string) (S3Credentials, error) {
+	return loadSmall(name, parseS3Credentials)
+}
 
-func parseS3Credentials(name string, data []byte) (c S3Credentials, err error) {
-	variables, err := ParseEnvFile(name, data)
-	if err != nil {
-		return c, err
+func parseS3Credentials(data []byte) (c S3Credentials, err error) {
+	variables, problems := parseEnvFile(data)
+	if len(problems) > 0 {
+		return c, errors.New(yamlfile.List(problems))
 	}
 	var defaultRegion string
 	fields := map[string]*string{
@@ -33,18 +96,18 @@ func parseS3Credentials(name string, data []byte) (c S3Credentials, err error) {
 		switch field := fields[key]; {
 		case field == nil:
 		case *field != "" && *field != value:
-			return c, invalid(name, fmt.Errorf("line %d: %s is set again, to another value; keep one", v.Line, key))
+			return c, fmt.Errorf("line %d: %s is set again, to another value; keep one", v.Line, key)
 		case strings.HasPrefix(value, "$"):
-			return c, invalid(name, fmt.Errorf("line %d: the value of %s refers to a variable, which is not expanded; write the value itself", v.Line, key))
+			return c, fmt.Errorf("line %d: the value of %s refers to a variable, which is not expanded; write the value itself", v.Line, key)
 		case strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r > '~' }):
-			return c, invalid(name, fmt.Errorf("line %d: the value of %s has spaces or characters outside ASCII; copy it again from your provider", v.Line, key))
+			return c, fmt.Errorf("line %d: the value of %s has spaces or characters outside ASCII; copy it again from your provider", v.Line, key)
 		default:
 			*field = value
 		}
 	}
 	for _, key := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
 		if *fields[key] == "" {
-			return c, invalid(name, fmt.Errorf("%s is missing or empty; add the line %[1]s=VALUE", key))
+			return c, fmt.Errorf("%s is missing or empty; add the line %[1]s=VALUE", key)
 		}
 	}
 	c.Region = cmp.Or(c.Region, defaultRegion)
@@ -52,21 +115,26 @@ func parseS3Credentials(name string, data []byte) (c S3Credentials, err error) {
 }
 
 // LoadPassword reads the password of a repository as restic does, without surrounding white space.
-func LoadPassword(name string) (string, error) {
-	text, err := LoadText(name)
+func LoadPassword(name string) (string, error) { return loadSmall(name, parsePassword) }
+
+func parsePassword(data []byte) (string, error) {
+	text, err := textfile.Decode(data)
 	if text = strings.TrimSpace(text); err == nil && (text == "" || strings.Contains(text, "\n")) {
-		return "", invalid(name, errors.New("it must hold the password on one line, and nothing else"))
+		return "", errors.New("it must hold the password on one line, and nothing else")
 	}
 	return text, err
 }
 
 // LoadText reads a small text file in any Unicode encoding.
-func LoadText(name string) (string, error) {
-	return load(name, func(name string, data []byte) (string, error) {
-		text, err := textfile.Decode(data)
+func LoadText(name string) (string, error) { return loadSmall(name, textfile.Decode) }
+
+// loadSmall is load for a parser whose errors have neither a class nor the file's name.
+func loadSmall[T any](name string, parse func([]byte) (T, error)) (T, error) {
+	return load(name, func(name string, data []byte) (T, error) {
+		parsed, err := parse(data)
 		if err != nil {
-			return "", invalid(name, err)
+			err = invalid(name, err)
 		}
-		return text, nil
+		return parsed, err
 	})
 }

@@ -13,13 +13,20 @@ import (
 
 func TestS3Credentials(t *testing.T) {
 	const keys = "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=se/cr+et=\n"
+	load := func(text string) (S3Credentials, error) {
+		name := filepath.Join(t.TempDir(), "s3.env")
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return LoadS3Credentials(name)
+	}
 	want := S3Credentials{AccessKeyID: "id", SecretAccessKey: "se/cr+et=", Region: "eu"}
 	for _, text := range []string{
 		keys + "AWS_DEFAULT_REGION=eu\nRESTIC_REPOSITORY=other",
 		keys + "AWS_DEFAULT_REGION=us\nAWS_REGION=eu",
 		"\ufeffexport AWS_ACCESS_KEY_ID='id'\r\naws_secret_access_key = se/cr+et=\u00a0\r\nAWS_REGION=eu # Ireland\r\n",
 	} {
-		if got, err := parseS3Credentials("s3.env", []byte(text)); err != nil || got != want {
+		if got, err := load(text); err != nil || got != want {
 			t.Errorf("%q: got %+v, %v", text, got, err)
 		}
 	}
@@ -30,7 +37,7 @@ func TestS3Credentials(t *testing.T) {
 		keys + "AWS_REGION=“eu”":          "outside ASCII",
 		"se/cr+et":                        "line 1",
 	} {
-		_, err := parseS3Credentials("s3.env", []byte(text))
+		_, err := load(text)
 		if message := fmt.Sprint(err); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(message, says) || strings.Contains(message, "se/cr") {
 			t.Errorf("%q: got %v, want %q", text, err, says)
 		}

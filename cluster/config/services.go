@@ -100,7 +100,16 @@ func (r *reading) refuseZero(in part, key string, zero bool, least string) {
 
 // validateOwner checks the name and workload of a service or job, and adds its spec's problems.
 func (r *reading) validateOwner(kind, name, workload string, in part, ofSpec error) {
-	var problems cluster.Problems
+	problems := r.claimName(kind, name)
+	problems.AddIf(workload == "", "workload", "is missing; name a workload of this file, or one that exists")
+	more, _ := errors.AsType[cluster.Problems](ofSpec)
+	for _, p := range append(problems, more...) {
+		r.add(in, p.Path, p.Problem)
+	}
+}
+
+// claimName checks that the name of a service, job or repository is valid, and unique in the files.
+func (r *reading) claimName(kind, name string) (problems cluster.Problems) {
 	problems.AddOwnerName("name", name)
 	switch other, taken := r.ownerFiles[kind+" "+name]; {
 	case taken && other == r.name:
@@ -109,11 +118,7 @@ func (r *reading) validateOwner(kind, name, workload string, in part, ofSpec err
 		problems.Add("name", "%s %s is in %s, too; remove one of them", kind, name, other)
 	}
 	r.ownerFiles[kind+" "+name] = r.name
-	problems.AddIf(workload == "", "workload", "is missing; name a workload of this file, or one that exists")
-	more, _ := errors.AsType[cluster.Problems](ofSpec)
-	for _, p := range append(problems, more...) {
-		r.add(in, p.Path, p.Problem)
-	}
+	return problems
 }
 
 // orderServices moves each service behind its dependencies, or refuses a cycle.

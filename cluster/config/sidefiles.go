@@ -50,7 +50,7 @@ func beside(name string) sideFiles {
 func (s sideFiles) read(name string, limit int64, instead string) (path string, data []byte, err error) {
 	switch path = filepath.FromSlash(name); {
 	case s == "":
-		return "", nil, fmt.Errorf("only a workload in a file on disk can refer to other files; give that file's path to `ciao`, or use %s", instead)
+		return "", nil, fmt.Errorf("only a file on disk can refer to other files; give that file's path to `ciao`, or use %s", instead)
 	case name == "":
 		return "", nil, errors.New("is empty; name a file")
 	case !filepath.IsAbs(path):

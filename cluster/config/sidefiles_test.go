@@ -76,7 +76,7 @@ func TestStreamsReadNoSideFiles(t *testing.T) {
 		_, single := ParseWorkload(path, text)
 		_, redirected := LoadWorkloads(fmt.Sprint("/dev/fd/", stdin.Fd()))
 		for _, err := range []error{pasted, single, redirected, new(Files).Read(path, strings.NewReader(string(text)))} {
-			if err == nil || !strings.Contains(err.Error(), "only a workload in a file on disk") {
+			if err == nil || !strings.Contains(err.Error(), "only a file on disk") {
 				t.Errorf("%s: %v", key, err)
 			}
 		}

@@ -13,17 +13,20 @@ import (
 )
 
 // Apply takes the steps in the order in which they were checked. It fails only if the cluster
-// has changed since the check, or cannot be reached.
+// has changed since the check or cannot be reached, or if a repository cannot be opened.
 func (p *Plan) Apply(ctx context.Context) error {
 	failed := func(err error, workloads int) error {
 		switch changes := p.done + workloads + len(p.Created); {
 		case changes == 0:
 			return err
-		case p.deployment != nil:
+		case !p.InstancesOnly():
 			return fmt.Errorf("%w; apply stopped after %s, and continues when you repeat it", err, english.Plural(changes, "change", ""))
 		}
 		return fmt.Errorf("%w; %s and %s were already created and are kept",
 			err, english.Plural(workloads, "workload", ""), english.Plural(len(p.Created), "instance", ""))
+	}
+	if err := p.supplyRepositories(ctx); err != nil { // first, because the check has not opened them
+		return failed(err, 0)
 	}
 	if p.deployment != nil {
 		if err := p.prune(ctx); err != nil {

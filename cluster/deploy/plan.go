@@ -54,7 +54,9 @@ type Plan struct {
 	problems  config.Errors
 
 	deployment *deployment // nil without services and jobs
-	done       int         // of its steps
+	done       int         // of its steps, and those of the repositories
+
+	repositories []api.Applied // one for each of the manifest
 }
 
 // planned is a request, with the index of its entry in the manifest.
@@ -83,6 +85,9 @@ func NewPlan(ctx context.Context, c *client.Client, files *config.Files, options
 		return nil, err
 	}
 	p.client, p.options = c, options
+	if err := p.checkRepositories(ctx); err != nil {
+		return p, err
+	}
 	return p, p.check(ctx)
 }
 

@@ -9,7 +9,7 @@ import (
 
 // Result says what a plan does to one resource.
 type Result struct {
-	Kind    string   `json:"kind"` // volume, workload, instance, service or job
+	Kind    string   `json:"kind"` // repository, volume, workload, instance, service or job
 	Name    string   `json:"name"`
 	Result  string   `json:"result"`            // created, changed, deleted or unchanged
 	Changes []string `json:"changes,omitempty"` // the keys that differ
@@ -30,8 +30,11 @@ func (p *Plan) Results() (list []Result) {
 		}
 		list = append(list, Result{Kind: kind, Name: name, Result: string(result)})
 	}
+	for n, step := range p.repositories {
+		list = append(list, Result{Kind: "repository", Name: p.files.Repositories[n].Name, Result: string(step.Result), Changes: step.Fields})
+	}
 	if p.deployment != nil {
-		list = p.deployment.volumeResults(p.files)
+		list = append(list, p.deployment.volumeResults(p.files)...)
 	}
 	list = append(list, p.Supplied...)
 	for _, w := range p.files.Workloads {

@@ -275,4 +275,4 @@ func (p *Plan) ServiceSteps() []api.PlanStep {
 }
 
 // InstancesOnly reports whether the plan concerns only workloads and plain instances.
-func (p *Plan) InstancesOnly() bool { return p.deployment == nil }
+func (p *Plan) InstancesOnly() bool { return p.deployment == nil && p.repositories == nil }

@@ -70,9 +70,8 @@ func Validate(r cluster.Repository) error {
 	return append(problems, more...).Err()
 }
 
-// Create initializes a repository, or attaches an existing one read-only. The caller sets Tenant,
-// Name, Address and Trusted. Nothing is stored unless a node has opened the repository.
-func (m *Manager) Create(ctx context.Context, r cluster.Repository, settings Settings) (cluster.Repository, error) {
+// prepare completes the row of a new repository, and checks that it could be stored.
+func (m *Manager) prepare(ctx context.Context, r cluster.Repository, settings Settings) (cluster.Repository, error) {
 	where, err := address.Parse(r.Address, r.Trusted)
 	if err != nil {
 		return r, err
@@ -84,10 +83,22 @@ func (m *Manager) Create(ctx context.Context, r cluster.Repository, settings Set
 		return r, err
 	}
 	m.Vault.SealRepository(&r, access)
-	add := func(tx store.Tx) error { return cmp.Or(CheckSettled(tx), state.Repositories.Add(tx, r)) }
-	// Refuse before anything is written to the address.
 	errTrial := errors.New("trial")
-	if err := m.update(ctx, func(tx store.Tx) error { return cmp.Or(add(tx), checkNesting(tx, r), errTrial) }); !errors.Is(err, errTrial) {
+	if err := m.update(ctx, func(tx store.Tx) error { return cmp.Or(addRepository(tx, r), checkNesting(tx, r), errTrial) }); !errors.Is(err, errTrial) {
+		return r, err
+	}
+	return r, nil
+}
+
+func addRepository(tx store.Tx, r cluster.Repository) error {
+	return cmp.Or(CheckSettled(tx), state.Repositories.Add(tx, r))
+}
+
+// Create initializes a repository, or attaches an existing one read-only. The caller sets Tenant,
+// Name, Address and Trusted. Nothing is stored unless a node has opened the repository.
+func (m *Manager) Create(ctx context.Context, r cluster.Repository, settings Settings) (cluster.Repository, error) {
+	r, err := m.prepare(ctx, r, settings) // refuse before anything is written to the address
+	if err != nil {
 		return r, err
 	}
 	initialized, err := m.probe(ctx, r, true)
@@ -96,11 +107,11 @@ func (m *Manager) Create(ctx context.Context, r cluster.Repository, settings Set
 	}
 	what := "attached read-only"
 	if r.State, r.ReadOnly = cluster.CopyPending, true; initialized {
-		what, r.State, r.ReadOnly, r.Claimed, r.Indexed = "initialized", cluster.CopyReady, false, now, now
+		what, r.State, r.ReadOnly, r.Claimed, r.Indexed = "initialized", cluster.CopyReady, false, r.Created, r.Created
 	}
 	// Ignore cancellation, so that an initialized repository always gets its row.
 	return r, m.update(context.WithoutCancel(ctx), func(tx store.Tx) error {
-		return cmp.Or(add(tx), ClaimAddress(tx, r), state.PutEvent(tx, Event(r, cluster.Info, "RepositoryCreated", "was "+what+".")))
+		return cmp.Or(addRepository(tx, r), ClaimAddress(tx, r), state.PutEvent(tx, Event(r, cluster.Info, "RepositoryCreated", "was "+what+".")))
 	})
 }
 
@@ -138,6 +149,42 @@ func (m *Manager) Update(ctx context.Context, scope, ref string, settings Settin
 		return cmp.Or(state.Repositories.Update(tx, r), state.PutEvent(tx, what))
 	})
 	return r, err
+}
+
+// Compare reports whether a declared repository is missing, or else the manifest keys in which it
+// differs. It runs the checks of Create and Update that need no node, and changes nothing.
+func (m *Manager) Compare(ctx context.Context, wanted cluster.Repository, settings Settings) (missing bool, fields []string, err error) {
+	old, err := state.Repositories.FindOwn(m.Store.Latest(), wanted.Tenant, wanted.Name)
+	if errors.Is(err, cluster.ErrNotFound) {
+		_, err = m.prepare(ctx, wanted, settings)
+		return true, nil, err
+	} else if err = cmp.Or(err, CheckOwn(old)); err != nil {
+		return false, nil, err
+	}
+	where, err := address.Parse(wanted.Address, old.Trusted || wanted.Trusted)
+	if err != nil {
+		return false, nil, err
+	} else if where.String() != old.Address {
+		return false, nil, state.Conflictf("its address is %s and cannot change; give the new address another name, or first run `ciao delete repository %s`",
+			old.Address, old.Name)
+	}
+	r := old
+	opened, _ := m.Vault.OpenRepository(old) // if it cannot be decrypted, all secrets differ
+	access, err := settings.Access(opened.Access, where)
+	note := func(key string, differs bool) {
+		if differs {
+			fields = append(fields, key)
+		}
+	}
+	err = cmp.Or(settings.ApplyTo(&r, time.Now()), err)
+	note("schedule", r.Schedule != old.Schedule)
+	note("time_zone", r.TimeZone != old.TimeZone)
+	note("keep", r.Keep != old.Keep)
+	note("password_file", access.Password != opened.Access.Password)
+	note("ca_file", access.CA != opened.Access.CA)
+	access.Password, access.CA = opened.Access.Password, opened.Access.CA
+	note("credentials_file", access != opened.Access)
+	return false, fields, err
 }
 
 // reseal checks that new secrets open the repository, and returns them encrypted. It returns nil if
