@@ -150,8 +150,8 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 		if s.rename != nil {
 			args = namesOf(args, s.rename)
 		}
-		s.names = &directory{client: c}
-		s.output.Rewrite = func(titles []string, rows [][]string) { s.names.table(ctx, titles, rows) }
+		s.names = &directory{nouns.Directory{Client: c}}
+		s.output.Rewrite = func(titles []string, rows [][]string) { s.names.Table(ctx, titles, rows) }
 		undos := &nouns.Undos{Renewed: run.Bool("renew-anon-volumes")}
 		if c = c.OnUndo(undos.Add); s.purge {
 			c = c.Purging()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -31,7 +32,7 @@ func (p *composePrinter) print(event deploy.Event) {
 	case project.StatusChanged:
 		p.say("%s: %s", e.Service, e.Status)
 	case project.LogLine:
-		p.say("%s | %.*s", e.Service, maxLastLine, e.Text)
+		p.say("%s | %.*s", e.Service, nouns.MaxLastLine, e.Text)
 	case project.Deleted:
 		p.say("deleted %s: %s", e.Kind, strings.Join(e.Names, ", "))
 	case project.DeletionRefused:

@@ -59,7 +59,7 @@ func (s *session) client(operator bool) (*client.Client, error) {
 			cluster.ErrUnavailable)
 	}
 	if s.shell != nil {
-		return s.shell.connections.borrow(config)
+		return s.shell.connections.Borrow(config)
 	}
 	return client.New(config)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -46,26 +47,13 @@ as it is. Operators also see how much of each node is allocated.`,
 			case !s.wantsText():
 				return terminal.Show(streams.Out, s.output, e, nil)
 			}
-			lines := nouns.InstanceStory(e, lastLogLine(ctx, c, e.Instance))
-			if next := nextCommand(e); next != "" {
+			lines := nouns.InstanceStory(e, nouns.LastLogLine(ctx, c, e.Instance))
+			if next := nouns.NextCommand(e); next != "" {
 				lines = append(lines, "next: `"+next+"`")
 			}
 			return s.writeLines(ctx, streams.Out, lines)
 		}),
 	})
-}
-
-// nextCommand is the command that goes with the advice about an instance.
-func nextCommand(e api.InstanceExplanation) string {
-	switch i := e.Instance; {
-	case e.Present != nil && e.Present.Refusal != "":
-		return "" // a start would find no node
-	case i.State == cluster.Exited, i.Unready != "":
-		return "ciao logs " + i.Name
-	case i.State == cluster.Failed, i.State == cluster.Stopped:
-		return "ciao start instance " + i.Name
-	}
-	return ""
 }
 
 func (s *session) explainWorkload() *cli.Command {
@@ -149,27 +137,9 @@ func workloadsToExplain(args []string, streams terminal.Streams) (asked []api.Ex
 		if len(file.Workloads)+len(file.Instances) == 0 {
 			return nil, fmt.Errorf("%s: %w: the file has no workload", terminal.FileTitle(arg), cluster.ErrInvalid)
 		}
-		asked = append(asked, workloadsOf(file.Manifest)...)
+		asked = append(asked, deploy.WorkloadsOf(file.Manifest)...)
 	}
 	return asked, nil
-}
-
-// workloadsOf returns the workloads that a manifest defines or uses, each with the number of its
-// instances there.
-func workloadsOf(manifest config.Manifest) (asked []api.ExplainWorkload) {
-	index := map[string]int{}
-	for _, w := range manifest.Workloads {
-		index[w.Name] = len(asked)
-		asked = append(asked, api.ExplainWorkload{Definition: new(api.NewWorkload(w.Name, w.Visibility, w.Spec))})
-	}
-	for _, entry := range manifest.Instances {
-		if _, known := index[entry.Workload]; !known {
-			index[entry.Workload] = len(asked)
-			asked = append(asked, api.ExplainWorkload{Workload: entry.Workload})
-		}
-		asked[index[entry.Workload]].Count += entry.Count
-	}
-	return asked
 }
 
 // unknownToController rewords the answer of a controller that lacks the route.
@@ -188,7 +158,7 @@ func (s *session) writeLines(ctx context.Context, out io.Writer, lines []string)
 		lines[i] = terminal.Printable(line)
 	}
 	text := strings.Join(lines, "\n")
-	s.names.rewrite(ctx, nil, &text)
+	s.names.Rewrite(ctx, nil, &text)
 	_, err := fmt.Fprintln(out, terminal.Escape(text))
 	return err
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/client/connpool"
 	"github.com/ciaocloud/ciao/internal/cmdline"
 	"github.com/ciaocloud/ciao/internal/lineedit"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -35,7 +36,7 @@ type shell struct {
 
 	initial     client.Selection // the shell's flags, or the context that a line has switched to
 	selection   client.Selection // what lines inherit: initial, unless `use tenant` has changed it
-	connections connections
+	connections connpool.Pool
 	exited      bool
 }
 
@@ -59,7 +60,7 @@ For a shell inside an instance, use "ciao exec -it INSTANCE sh".`,
 				dialect: cmdline.Dialect{Home: home, Windows: runtime.GOOS == "windows"},
 				initial: s.config,
 			}
-			defer sh.connections.close()
+			defer sh.connections.Close()
 			config, err := s.settings(user)
 			if err != nil && s.config.Context != "" {
 				return err
@@ -86,7 +87,7 @@ func (sh *shell) run(ctx context.Context, command cmdline.Command, in io.Reader)
 	}
 	app, hints := sh.app()
 	err := terminal.Execute(ctx, app, withoutProgram(command.Words), streams, hints)
-	sh.connections.closeAfter(err)
+	sh.connections.CloseAfter(err)
 	return err
 }
 

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/client/connpool"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -31,59 +31,6 @@ func inherit(line, shell client.Selection, adminGiven bool) client.Selection {
 	return line
 }
 
-// maxConnections bounds the clients that a shell keeps.
-const maxConnections = 8
-
-// connections keeps a client for each credential between the lines of a shell.
-type connections map[credential]*client.Client
-
-// credential identifies a connection. It changes when a login file is replaced.
-type credential struct {
-	config client.Config
-	files  string
-}
-
-func credentialOf(config client.Config) credential {
-	config.Tenant, config.Operator = "", false
-	c := credential{config: config}
-	for _, name := range []string{config.Certificate, config.CA} {
-		if info, err := os.Stat(name); err == nil {
-			c.files += fmt.Sprintln(info.Size(), info.ModTime())
-		}
-	}
-	return c
-}
-
-// borrow returns a client that the caller may close without closing its connection.
-func (c *connections) borrow(config client.Config) (*client.Client, error) {
-	key := credentialOf(config)
-	if (*c)[key] == nil {
-		opened, err := client.New(config)
-		if err != nil {
-			return nil, err
-		}
-		if len(*c) == 0 || len(*c) == maxConnections {
-			c.close()
-		}
-		(*c)[key] = opened
-	}
-	return (*c)[key].Borrow().ForTenant(config.Tenant), nil
-}
-
-func (c *connections) close() {
-	for _, open := range *c {
-		open.Close()
-	}
-	*c = connections{}
-}
-
-// closeAfter drops the connections after an error that a dead one would cause.
-func (c *connections) closeAfter(err error) {
-	if errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) || errors.Is(err, context.Canceled) {
-		c.close()
-	}
-}
-
 // prompt shows who the user is. It asks the controller only when that may have changed.
 type prompt struct {
 	asked string // the settings that shown belongs to
@@ -94,7 +41,7 @@ type prompt struct {
 func (p *prompt) text(ctx context.Context, sh *shell) string {
 	s := &session{host: sh.host, shell: sh, config: sh.selection}
 	config, err := s.settings(user)
-	if settings := fmt.Sprint(credentialOf(config), config.Tenant, err); settings != p.asked || p.shown == "" && p.retry {
+	if settings := fmt.Sprint(connpool.CredentialOf(config), config.Tenant, err); settings != p.asked || p.shown == "" && p.retry {
 		first := settings != p.asked
 		p.asked, p.retry = settings, false
 		if p.shown, err = s.identity(ctx); err != nil && first {

@@ -32,7 +32,8 @@ type repositoryFile struct {
 	CAFile          string `yaml:"ca_file"`
 }
 
-// InRepository prefixes err with the file and line of a key of Repositories[n]. The key may be empty.
+// InRepository prefixes err with the file and line of a key of Repositories[n]. The key may be
+// empty.
 func (f *Files) InRepository(n int, key string, err error) error {
 	return in(f.repositories, n, key, err)
 }

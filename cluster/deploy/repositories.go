@@ -57,7 +57,8 @@ func (p *Plan) supplyRepositories(ctx context.Context) (err error) {
 		case api.PutCreated:
 			r, err = p.client.CreateRepository(ctx, request)
 		case api.PutChanged:
-			// Secrets are tried on the repository, which a change of the other settings does not need.
+			// Secrets are tried on the repository, which a change of the other settings does not
+			// need.
 			if !slices.ContainsFunc(step.Fields, func(key string) bool { return strings.HasSuffix(key, "_file") }) {
 				request.Password, request.Credentials, request.CA = nil, nil, nil
 			}

@@ -123,3 +123,16 @@ func HealthCheck(check *cluster.Health) string {
 	}
 	return text
 }
+
+// NextCommand is the command that goes with the advice about an instance.
+func NextCommand(e api.InstanceExplanation) string {
+	switch i := e.Instance; {
+	case e.Present != nil && e.Present.Refusal != "":
+		return "" // a start would find no node
+	case i.State == cluster.Exited, i.Unready != "":
+		return "ciao logs " + i.Name
+	case i.State == cluster.Failed, i.State == cluster.Stopped:
+		return "ciao start instance " + i.Name
+	}
+	return ""
+}
