@@ -81,7 +81,7 @@ func TestSnapshotsAndRollbacks(t *testing.T) {
 	if got := show("volume", "late-data", "state") + " " + show("instance", "late", "state"); got != "restoring scheduled" {
 		t.Errorf("the volume and the instance are %s", got)
 	}
-	refuses(t, 4, strings.Fields("delete snapshot monday"), "can be retried")
+	refuses(t, 4, strings.Fields("delete snapshot monday"), "rollback instance late --retry")
 	if err := os.Rename(kept+".away", kept); err != nil {
 		t.Fatal(err)
 	}
