@@ -21,7 +21,7 @@ type Site struct {
 	Hostname string
 	// Repository is the id of the cluster's repository that the store was restored from.
 	Repository string
-	// SharedPorts is state.Site.SharedPorts, and EgressChanged says that it differs from the backup's.
+	// SharedPorts is as in state.Site. EgressChanged says that it differs from the backup's.
 	SharedPorts, EgressChanged bool
 }
 
