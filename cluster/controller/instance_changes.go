@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -15,6 +16,9 @@ import (
 // alone.
 func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
 	return c.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, now time.Time) error {
+		if err := state.PutEvent(tx, recovery.EmptyStartEvent(tx, *i)); err != nil {
+			return err
+		}
 		// An instance that was stopped mid-update has the new revision, but not its volumes yet.
 		interrupted := i.State == cluster.Stopped && !i.Member.Trial.IsZero() && !i.Member.Restarting
 		if err := startAlone(tx, i, now); err != nil || !interrupted {

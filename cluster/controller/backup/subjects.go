@@ -86,10 +86,11 @@ func (all inventory) volumeExcluded(v cluster.Volume) string {
 	return ""
 }
 
-// lacksRootDisk reports whether a VM has no root disk yet, or has lost it. Its volumes are then
-// backed up separately, so that retention and `latest` prefer the backups that include the disk.
-func lacksRootDisk(i cluster.Instance) bool {
-	return i.Kind == cluster.KindVM && !i.Spec.BootsFromVolume() && i.Node == "" && i.Restoring == ""
+// lacksOwnData reports whether an instance has lost its own data, or is a VM without a root disk
+// yet. Its volumes are then backed up separately, so that retention and `latest` prefer the backups
+// that include that data.
+func lacksOwnData(i cluster.Instance) bool {
+	return subject.IsHeld(i) || i.Kind == cluster.KindVM && !i.Spec.BootsFromVolume() && i.Node == "" && i.Restoring == ""
 }
 
 // candidate is a subject that a run has yet to back up.
@@ -120,7 +121,7 @@ func (s situation) remaining(begun []cluster.Backup) (candidates []candidate) {
 	}
 	volumeRequired := func(v cluster.Volume) bool { return required(v.ID, v.Created) || slices.ContainsFunc(v.Users(), named) }
 	eligible := func(id string) bool {
-		return !covered[id] && (len(run.Only) == 0 || named(id)) && instanceExcluded(s.instances[id]) == "" && !lacksRootDisk(s.instances[id])
+		return !covered[id] && (len(run.Only) == 0 || named(id)) && instanceExcluded(s.instances[id]) == "" && !lacksOwnData(s.instances[id])
 	}
 	volumes, mounted := []cluster.Volume(nil), map[string][]cluster.Volume{}
 	for _, v := range s.volumes {

@@ -46,11 +46,21 @@ func (keep retention) ofStray(v cluster.Volume, node string) retention {
 
 // ofCopy returns the retention of a node's copy of an instance's own data.
 func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string) retention {
-	unreplaced := i.Node == "" && state.Ended(i.State) // it has not run since its node was lost
-	if unreplaced || supersededByRestore(view, i, node) {
+	stopped := i.Node == "" && state.Ended(i.State) // it has not run since its node was lost
+	if i.Node != node && (stopped || !hasOwnBackup(view, i)) || supersededByRestore(view, i, node) {
 		return max(keep, retention(copies.KeepUnreplaced))
 	}
 	return keep.unasked(i.Node != node)
+}
+
+// hasOwnBackup reports whether a ready backup holds own data of an instance.
+func hasOwnBackup(view store.Reader, i cluster.Instance) bool {
+	for b := range state.Backups.By(view, state.ByOriginal, i.ID) {
+		if b.State == cluster.CopyReady && slices.ContainsFunc(b.Parts, func(p cluster.Part) bool { return p.Role != cluster.PartVolume }) {
+			return true
+		}
+	}
+	return false
 }
 
 // supersededByRestore reports whether a node's copy of an instance predates the node's loss, and a

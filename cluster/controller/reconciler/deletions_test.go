@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	copies "github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
@@ -29,9 +30,6 @@ func TestWhatNodesAreToldToKeep(t *testing.T) {
 		if got := day.ofInstance(db.Latest(), "", id).Period(); got != time.Duration(want) || !retention(0).ofInstance(db.Latest(), "", id).Purge {
 			t.Errorf("%s is kept for %s", id, got)
 		}
-	}
-	if got := retention(0).ofInstance(db.Latest(), "lost", "plain").Period(); got != cluster.DefaultKeepDeleted {
-		t.Errorf("the copy that a lost node brings back is kept for %s", got)
 	}
 	if got := day.ofInstance(db.Latest(), "lost", "unreplaced").Period(); got != 30*24*time.Hour {
 		t.Errorf("the only copy is kept for %s", got)
@@ -88,6 +86,32 @@ func TestVolumeThatItsNodeHasNotKeptGetsAnEvent(t *testing.T) {
 		require.NoError(t, err)
 		if got := state.Events.Len(db.Latest()); got != test.events {
 			t.Errorf("%+v: got %d events", test.volume, got)
+		}
+	}
+}
+
+func TestUnreplacedDataOfAReturnedNodeIsKeptLonger(t *testing.T) {
+	db := openRows(t, memstore.New())
+	for name, c := range map[string]struct {
+		node   string
+		state  cluster.State
+		backup bool
+		want   time.Duration
+	}{
+		"stopped without a backup": {"", cluster.Stopped, false, copies.KeepUnreplaced},
+		"not restored yet":         {"", cluster.Stopped, true, copies.KeepUnreplaced},
+		"started empty":            {"new", cluster.Active, false, copies.KeepUnreplaced},
+		"restored":                 {"new", cluster.Active, true, cluster.DefaultKeepDeleted},
+	} {
+		i := cluster.Instance{ID: uuid.NewString(), Kind: cluster.KindVM, Node: c.node, State: c.state}
+		b := cluster.Backup{ID: uuid.NewString(), State: cluster.CopyFailed, Subject: cluster.Subject{Instance: &i}, Parts: []cluster.Part{{Role: cluster.PartRootDisk}}}
+		if c.backup {
+			b.State = cluster.CopyReady
+		}
+		_, err := db.Update(t.Context(), func(tx store.Tx) error { return errors.Join(state.Instances.Put(tx, i), state.Backups.Put(tx, b)) })
+		require.NoError(t, err)
+		if got := retention(0).ofInstance(db.Latest(), "returned", i.ID).Period(); got != c.want {
+			t.Errorf("%s: kept for %s, want %s", name, got, c.want)
 		}
 	}
 }

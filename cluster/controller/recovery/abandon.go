@@ -5,7 +5,7 @@
 //
 // With a restore, no instance starts without data that it had. Either the data gets a Restore in
 // the transaction that frees the instance, or the instance stays stopped or failed, and the
-// [Report] names the data.
+// [Report] names the data. Without a restore, the same holds for own data that has a backup.
 package recovery
 
 import (
@@ -117,8 +117,7 @@ type step struct {
 	refusal    error     // why an earlier attempt could not begin its restore
 	restored   time.Time // of the backup whose restore it has begun
 	begun      string    // the id of that restore
-	unrestored string    // the data that is not restored
-	held       []string  // likewise, of the instances that wait for a restore which nobody has requested
+	unrestored []string  // the data that is not restored
 }
 
 // update runs a step, provided that the node is still missing.
@@ -133,16 +132,13 @@ func (l *loss) update(ctx context.Context, refusal error, change func(*step) err
 		}
 		return change(&s)
 	})
-	if err == nil {
-		l.report.Unrestored = append(l.report.Unrestored, s.held...)
-	}
 	if err == nil && s.begun != "" {
 		l.report.Restores = append(l.report.Restores, s.begun)
 	}
 	switch {
 	case err != nil:
-	case s.unrestored != "":
-		l.report.Unrestored = append(l.report.Unrestored, s.unrestored)
+	case len(s.unrestored) > 0:
+		l.report.Unrestored = append(l.report.Unrestored, s.unrestored...)
 	case !s.restored.IsZero():
 		if l.report.Restored++; l.report.Restored == 1 || s.restored.Before(l.report.Oldest) {
 			l.report.Oldest = s.restored
@@ -261,13 +257,12 @@ func (s *step) freeInstance(id string) error {
 	if err := state.Instances.Put(s.tx, i); err != nil {
 		return err
 	}
-	if !s.restore && i.State == cluster.Pending && s.hasOwnBackup(i) {
-		return s.holdForRestore(i)
-	}
 	if s.restore {
-		if err := s.restoreOwn(i, data); err != nil || !s.restored.IsZero() || s.unrestored != "" {
+		if err := s.restoreOwn(i, data); err != nil || !s.restored.IsZero() || len(s.unrestored) > 0 {
 			return err
 		}
+	} else if _, found := ownBackup(s.tx, i); found {
+		return s.holdForRestore(i)
 	}
 	return state.PutEvent(s.tx, event)
 }

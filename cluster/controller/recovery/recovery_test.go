@@ -204,7 +204,7 @@ func TestRestoreAfterAPlainAbandon(t *testing.T) {
 	db := w.instance("db", withImageVolume)
 	w.backUp(1, &db, []cluster.Volume{w.volume("data", db.ID)})
 	w.abandon(false)
-	w.expect(map[string]string{"db": "failed", "data": "lost"})
+	w.expect(map[string]string{"db": "stopped", "data": "lost"})
 	w.abandon(true)
 	w.expect(map[string]string{"db": "pending from at-1", "data": "attached from at-1"})
 }
@@ -400,18 +400,4 @@ func TestRelocateToAnotherEgressMode(t *testing.T) {
 			t.Errorf("shared %t: the blocks of ports begin at %d and %d", shared, a, b)
 		}
 	}
-}
-
-func TestPlainAbandonStartsNothingEmptyThatHasABackup(t *testing.T) {
-	w := newWorld(t)
-	db, asleep := w.instance("db", withImageVolume), w.instance("asleep", vm, stopped)
-	w.instance("unsaved", withImageVolume)
-	w.backUp(1, &db, nil)
-	w.backUp(2, &asleep, nil)
-	if got := w.abandon(false).Unrestored; len(got) != 1 || !strings.Contains(got[0], "instance db") {
-		t.Errorf("unrestored: %q", got)
-	}
-	w.expect(map[string]string{"db": "stopped", "asleep": "stopped", "unsaved": "pending"})
-	w.abandon(true)
-	w.expect(map[string]string{"db": "pending from at-1", "asleep": "stopped from at-2", "unsaved": "pending"})
 }

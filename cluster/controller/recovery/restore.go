@@ -79,7 +79,7 @@ func (s *step) track(r cluster.Restore, taken time.Time) error {
 // giveUp reports data as not restored.
 func (s *step) giveUp(data, tenant string, cause error) {
 	owner, _ := state.Tenants.Get(s.tx, tenant)
-	s.unrestored = fmt.Sprintf("%s of tenant %s: %v", data, cmp.Or(owner.Name, tenant), cause)
+	s.unrestored = append(s.unrestored, fmt.Sprintf("%s of tenant %s: %v", data, cmp.Or(owner.Name, tenant), cause))
 }
 
 // dispensableLast orders volumes for restoreVolume. A restore recreates the dispensable volumes of
@@ -155,10 +155,7 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 	data = "the " + cmp.Or(data, "data")
 	s.giveUp(data+" of instance "+i.Name, i.Tenant, cause)
 	reason := fmt.Sprintf("%s was lost with node %s, and %v; `ciao start instance %s` starts it without that data", data, s.name, cause, i.Name)
-	i.Desired, i.Member.Restarting = cluster.WantStopped, false
-	state.Enter(&i, cluster.Stopped, state.Clip(reason), s.now)
-	event := state.InstanceEvent(i, cluster.Error, "DataLost", "Instance "+i.Name+" is stopped: "+reason+".")
-	return errors.Join(state.Instances.Put(s.tx, i), state.PutEvent(s.tx, event))
+	return s.stop(i, reason)
 }
 
 // ownParts returns a filter for the parts of an instance's own data that no volume covers now.
@@ -170,34 +167,15 @@ func ownParts(r store.Reader, instance string) func(cluster.Part) bool {
 	}
 }
 
-// hasOwnBackup reports whether restoreOwn would begin a restore.
-func (s *step) hasOwnBackup(i cluster.Instance) bool {
-	if i.Retired || i.Job != "" || i.Restoring != "" || subject.OptedOut(i) {
-		return false
-	}
-	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.parent)
-	return found && slices.ContainsFunc(b.Parts, ownParts(s.tx, i.ID))
-}
-
-// holdForRestore stops an instance instead of starting it empty, which would also make its next
-// backup an empty one. A rollback of its own data starts it again.
-func (s *step) holdForRestore(i cluster.Instance) error {
-	reason := fmt.Sprintf("its data was lost with node %s; `ciao rollback instance %s --to latest` restores it, and `ciao start instance %[2]s` starts it empty", s.name, i.Name)
-	subject.HoldForRestore(&i, state.Clip(reason), s.now)
-	owner, _ := state.Tenants.Get(s.tx, i.Tenant)
-	s.held = append(s.held, fmt.Sprintf("the data of instance %s of tenant %s: it has a backup, so the instance is stopped; repeat this with --restore", i.Name, owner.Name))
-	event := state.InstanceEvent(i, cluster.Error, "DataLost", "Instance "+i.Name+" is stopped: "+reason+".")
-	return errors.Join(state.Instances.Put(s.tx, i), state.PutEvent(s.tx, event))
-}
-
 // stranded lists the instances that an earlier Abandon released, and that still wait for a lost
-// volume, or are stopped without the data that they had on the node.
+// volume, or are held without the backed-up data that they had on the node.
 func (l *loss) stranded(r store.Reader) (ids []string) {
-	for b := range state.Backups.All(r) {
-		if old := b.Subject.Instance; old != nil && old.Node == l.node {
-			if i, _ := state.PeekInstance(r, old.ID); i.State == cluster.Stopped && i.Node == "" {
-				ids = append(ids, i.ID)
-			}
+	for i := range state.Instances.All(r) {
+		if !subject.IsHeld(i) {
+			continue
+		}
+		if b, found := ownBackup(r, i); found && cmp.Or(subject.InterruptedOn(i), b.Subject.Instance.Node) == l.node {
+			ids = append(ids, i.ID)
 		}
 	}
 	for v := range state.Volumes.By(r, state.ByNode, l.node) {

@@ -202,17 +202,6 @@ func HasLostVolume(r store.Reader, instance string) bool {
 	return false
 }
 
-// HoldForRestore stops an instance that has lost its own data with its node, until a rollback
-// brings that back.
-func HoldForRestore(i *cluster.Instance, reason string, now time.Time) {
-	state.Enter(i, cluster.Stopped, reason, now)
-	i.Desired, i.Member.Restarting, i.Cause = cluster.WantStopped, false, cluster.CauseLocalData
-}
-
-func isHeldForRestore(i cluster.Instance) bool {
-	return i.State == cluster.Stopped && i.Node == "" && i.Cause == cluster.CauseLocalData && !i.Member.Kept
-}
-
 // stop stops an instance that may have been sent a start, and restarts a failed one. If a volume
 // has more sharers than one transaction can change, the restore loop stops the rest.
 func (p *replacement) stop(id string) error {
@@ -223,8 +212,8 @@ func (p *replacement) stop(id string) error {
 	}
 	i, found := state.PeekInstance(p.tx, id)
 	switch {
-	case id == p.restore.Instance && isHeldForRestore(i):
-		state.Restart(&i, time.Now().UTC())
+	case id == p.restore.Instance && IsHeld(i):
+		release(&i, time.Now().UTC())
 	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil
 	case i.State == cluster.Missing:

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -95,6 +96,18 @@ func TestBlockedUpdateShowsItsReason(t *testing.T) {
 	for later, want := range map[time.Duration]string{0: starting.text, 2 * blockedTime: app.Reason} {
 		if got, _ := w.status(p, app, w.advanced.Add(later)); got.text != want {
 			t.Errorf("after %s it shows %q, want %q", later, got.text, want)
+		}
+	}
+}
+
+func TestInstanceThatLostItsDataIsNeitherStartedNorReplaced(t *testing.T) {
+	db := api.Service{Name: "db", Revision: 2}
+	i := api.Instance{Name: "db-1", Desired: cluster.WantStopped, State: cluster.Stopped, Cause: cluster.CauseLocalData, Reason: "its data was lost"}
+	p := &Project{Instances: map[string][]api.Instance{"db": {i}}}
+	for _, replaces := range []bool{false, true} {
+		g := &serviceGoal{replaces: replaces, down: p.Instances["db"]}
+		if err := g.revive(t.Context(), p, db); !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), i.Reason) {
+			t.Errorf("replaces %t: got %v", replaces, err)
 		}
 	}
 }
