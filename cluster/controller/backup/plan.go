@@ -246,7 +246,7 @@ func (s situation) backupOf(c candidate) *cluster.Backup {
 
 // Unreliable is added to the misses of every run to a damaged repository, because restic does not
 // upload data that its index already lists, even if that data is corrupt.
-const Unreliable = "potentially all data: the repository was damaged, and the new backups may share that data; unless it has passed a full verification since, back up to a new one"
+const Unreliable = "potentially all data: the repository was damaged, and the new backups may share that data; unless it has passed a full verification since, use a new repository"
 
 // finish applies retention, and then records the run's result.
 func (s situation) finish(r cluster.Repository, missed []string) step {
