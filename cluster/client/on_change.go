@@ -9,8 +9,10 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Pauses between two calls by OnChange.
+// Pauses between two calls by OnChange. The minimum doubles from firstPause to leastPause, so that
+// a quick operation is not delayed.
 const (
+	firstPause = 2 * time.Millisecond
 	leastPause = 50 * time.Millisecond
 	retryPause = time.Second
 )
@@ -39,7 +41,7 @@ func (c *Client) OnChange(ctx context.Context, types []string, look func() (done
 			notify()
 		}
 	}()
-	for {
+	for least := firstPause; ; least = min(2*least, leastPause) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -47,7 +49,7 @@ func (c *Client) OnChange(ctx context.Context, types []string, look func() (done
 		}
 		began := time.Now()
 		done, err := look()
-		pause := max(leastPause, 4*time.Since(began))
+		pause := max(least, 4*time.Since(began))
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)

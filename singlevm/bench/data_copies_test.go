@@ -24,8 +24,12 @@ const (
 )
 
 // directory copies a running container's volume, and then one with ten times the files and bytes.
-// The larger one is compared with bare restic.
+// The larger one is compared with bare restic, with restic after cp, and with a backup that reads
+// the live files as bare restic does.
 func (d dataCluster) directory() {
+	live := recipe
+	live.Name, live.Visibility, live.Snapshot = "live", "", &cluster.SnapshotOptions{Pause: new(false)}
+	must(d.tenant.CreateWorkload(d.Context(), live))(d)
 	var took medians
 	for d.Loop() {
 		for _, size := range []struct {
@@ -37,13 +41,28 @@ func (d dataCluster) directory() {
 			r := d.newRepositories()
 			d.snapshot(&took, size.prefix, volumes[0])
 			r.backUpAndRestore(&took, size.prefix, volumes[0])
-			if size.prefix == "" {
-				r.bare(&took, "backup", nil, "backup", onNode(volumes[0], "files"))
-				r.bare(&took, "again", nil, "backup", onNode(volumes[0], "files"))
-				r.bare(&took, "restore", nil, "restore", "latest", "--target", d.TempDir())
+			d.remove(user)
+			if size.prefix != "" {
+				continue
 			}
+			files, copied := onNode(volumes[0], "files"), d.TempDir()
+			for _, step := range []string{"backup", "again"} {
+				r.bare(&took, "bare-"+step, nil, "restic", "backup", files)
+				r.bare(&took, "copy-"+step, nil, "cp", "--archive", "--update", files, copied)
+			}
+			r.bare(&took, "bare-restore", nil, "restic", "restore", "latest", "--target", d.TempDir())
+			r.bare(&took, "bare-key", nil, "restic", "cat", "config") // what any run of restic costs
+
+			user = d.launch(api.CreateInstances{Workload: live.Name, Volumes: []api.InstanceVolume{{Volume: volumes[0].ID, Target: "/volume"}}})
+			r.create("live")
+			must(d.tenant.UpdateRepository(d.Context(), r.ours.ID, api.UpdateRepository{TakeOver: true}))(d)
+			r.backUp(&took, "live-", volumes[0])
+			require.NoError(d, d.tenant.DeleteRepository(d.Context(), r.ours.ID))
 			d.remove(user)
 		}
+	}
+	for _, step := range []string{"backup", "again"} {
+		took.ratio("live-"+step+"-cpu-x", "live-"+step+"-cpu-s", "bare-"+step+"-cpu-s")
 	}
 	for _, step := range []string{"snapshot", "backup", "restore"} {
 		took.ratio(step+"-tenfold-x", step+"-s", "tenth-"+step+"-s")
@@ -55,6 +74,9 @@ func (d dataCluster) directory() {
 func reportCopies(d dataCluster, took *medians) {
 	for _, step := range []string{"backup", "again", "restore"} {
 		took.ratio(step+"-cpu-x", step+"-cpu-s", "bare-"+step+"-cpu-s")
+	}
+	for _, step := range []string{"backup", "again"} { // a consistent backup needs a copy first
+		took.add(step+"-with-copy-cpu-x", took.of(step+"-cpu-s")/(took.of("copy-"+step+"-cpu-s")+took.of("bare-"+step+"-cpu-s")))
 	}
 	took.report(d.B)
 }
@@ -76,11 +98,14 @@ func (d dataCluster) disk() {
 		r.backUpAndRestore(&took, "", volume)
 		for _, step := range []string{"backup", "again"} {
 			input := must(os.Open(raw))(d)
-			r.bare(&took, step, input, "backup", "--stdin")
+			r.bare(&took, "bare-"+step, input, "restic", "backup", "--stdin")
 			input.Close()
+			r.bare(&took, "copy-"+step, nil, "qemu-img", "convert", "--force-share", "-O", "qcow2", onNode(volume, "disk.qcow2"), raw+step)
 		}
-		r.bare(&took, "restore", nil, "dump", "latest", "/stdin")
+		r.bare(&took, "bare-restore", nil, "restic", "dump", "latest", "/stdin")
+		r.bare(&took, "bare-to-file", nil, "bash", "-o", "pipefail", "-c", `restic dump latest /stdin | cp --sparse=always /dev/stdin "$0"`, raw+".restored")
 	}
+	took.ratio("restore-to-file-cpu-x", "restore-cpu-s", "bare-to-file-cpu-s")
 	took.ratio("snapshot-x", "snapshot-s", "convert-s")
 	took.ratio("snapshot-synced-x", "snapshot-s", "convert-synced-s")
 	reportCopies(d, &took)
@@ -149,7 +174,7 @@ func (d dataCluster) cost(took *medians, name string, do func()) {
 	took.add(name+"-launcher-MiB", mebibytes(kib<<10))
 }
 
-// repositories holds one repository for the cluster and one for bare restic. They share a key and
+// repositories holds the repositories of the cluster and of bare restic. They share a key and
 // chunker parameters, because restic calibrates the cost of a new key to the machine's load.
 type repositories struct {
 	dataCluster
@@ -158,15 +183,21 @@ type repositories struct {
 }
 
 func (d dataCluster) newRepositories() repositories {
-	r, secret := repositories{dataCluster: d, directory: d.TempDir()}, password
-	request := api.CreateRepository{Name: "bench", Address: r.directory + "/ours", RepositorySettings: api.RepositorySettings{Password: &secret}}
-	r.ours = must(d.tenant.CreateRepository(d.Context(), request))(d)
+	r := repositories{dataCluster: d, directory: d.TempDir()}
+	r.create("ours")
 	d.m.run("cp", "-a", r.ours.Address, r.directory+"/bare")
+	d.m.run("cp", "-a", r.ours.Address, r.directory+"/live")
 	return r
 }
 
-// backUpAndRestore backs a volume up twice, restores it into a new one, and deletes the repository.
-func (r repositories) backUpAndRestore(took *medians, prefix string, v api.Volume) {
+// create gives the cluster the repository in a subdirectory, which may exist.
+func (r *repositories) create(name string) {
+	request := api.CreateRepository{Name: name, Address: r.directory + "/" + name, RepositorySettings: api.RepositorySettings{Password: new(password)}}
+	r.ours = must(r.tenant.CreateRepository(r.Context(), request))(r)
+}
+
+// backUp backs a volume up twice.
+func (r repositories) backUp(took *medians, prefix string, v api.Volume) {
 	ctx := r.Context()
 	var sizes []float64
 	for _, step := range []string{"backup", "again"} {
@@ -177,6 +208,12 @@ func (r repositories) backUpAndRestore(took *medians, prefix string, v api.Volum
 		sizes = append(sizes, r.size())
 	}
 	took.add(prefix+"again-stored-%", 100*(sizes[1]-sizes[0])/sizes[0])
+}
+
+// backUpAndRestore also restores the volume into a new one, and deletes the repository.
+func (r repositories) backUpAndRestore(took *medians, prefix string, v api.Volume) {
+	ctx := r.Context()
+	r.backUp(took, prefix, v)
 	from := must(r.tenant.Backups(ctx))(r)[0]
 	var restored api.Volume
 	r.cost(took, prefix+"restore", func() {
@@ -198,17 +235,18 @@ func (r repositories) size() (sum float64) {
 	return sum
 }
 
-// bare records the time and the CPU time of restic alone. Its output is read and dropped.
-func (r repositories) bare(took *medians, step string, input io.Reader, args ...string) {
-	command := exec.CommandContext(r.Context(), "restic", args...)
+// bare records the time and the CPU time of a program, which gets the repository of bare restic.
+// Its output is read and dropped.
+func (r repositories) bare(took *medians, name string, input io.Reader, program string, args ...string) {
+	command := exec.CommandContext(r.Context(), program, args...)
 	command.Env = append(os.Environ(), "RESTIC_PASSWORD="+password, "RESTIC_REPOSITORY="+r.directory+"/bare", "RESTIC_CACHE_DIR="+r.directory+"/cache")
 	var problems bytes.Buffer
 	command.Stdin, command.Stdout, command.Stderr = input, io.Discard, &problems
 	syscall.Sync()
 	begun := time.Now()
 	if err := command.Run(); err != nil {
-		r.Fatalf("restic %v: %v: %s", args, err, &problems)
+		r.Fatalf("%v: %v: %s", command.Args, err, &problems)
 	}
-	took.add("bare-"+step+"-s", time.Since(begun).Seconds())
-	took.add("bare-"+step+"-cpu-s", (command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds())
+	took.add(name+"-s", time.Since(begun).Seconds())
+	took.add(name+"-cpu-s", (command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds())
 }

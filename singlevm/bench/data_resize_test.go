@@ -14,7 +14,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/singlevm"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
 
 // resizeContainer compares the commands of ciao and Docker. Both end when the limit applies.
@@ -56,20 +55,20 @@ func (d dataCluster) resizeDisk() {
 	must(d.tenant.CreateWorkload(ctx, workload))(d)
 	vm := d.launch(api.CreateInstances{Workload: workload.Name})
 	defer d.remove(vm)
-	ours := func() string {
-		var text strings.Builder
-		require.NoError(d, d.tenant.Logs(ctx, vm.ID, client.Logs{Tail: 20}, &text))
-		return text.String()
-	}
+	ours := filepath.Join(singlevm.DefaultDirectory, "launcher", "instances", vm.ID, "vm", "output")
 	directory, machines := d.TempDir(), newBareVM(d.B)
 	process, socket, err := machines.start(ctx, directory, machines.free(), printsSizes)
 	require.NoError(d, err)
 	defer func() { must(process.Stop(ctx, socket, qemu.Limits{Quit: 10 * time.Second}))(d) }()
 	monitor := must(qemu.Dial(ctx, socket))(d)
 	defer monitor.Close()
-	bare := func() string { return string(must(os.ReadFile(filepath.Join(directory, bareConsole)))(d)) }
-	await := func(console func() string, words string) {
-		machinetest.Eventually(d, "a guest prints "+words, commandLimit, func() bool { return strings.Contains(console(), words) })
+	bare := filepath.Join(directory, bareConsole)
+	await := func(console, words string) { // machinetest.Eventually polls too slowly
+		for begun := time.Now(); !strings.Contains(string(must(os.ReadFile(console))(d)), words); time.Sleep(time.Millisecond) {
+			if time.Since(begun) > commandLimit {
+				d.Fatalf("%s does not have %q", console, words)
+			}
+		}
 	}
 	await(ours, "is up after")
 	await(bare, "is up after")

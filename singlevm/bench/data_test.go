@@ -57,6 +57,12 @@ func BenchmarkData(b *testing.B) {
 func benchmarkCommand(b *testing.B, root string) {
 	var took medians
 	sides := map[string]*machine{"": thisMachine(b), "baseline-": {b, root}}
+	for _, m := range sides { // a program that the linker has just written starts more slowly than its copy
+		installed := b.TempDir()
+		m.run("install", "-D", m.program("ciao"), filepath.Join(installed, "bin", "ciao"))
+		m.root = installed
+	}
+	syscall.Sync()
 	for b.Loop() {
 		for range 20 * repeats {
 			for side, m := range sides {

@@ -16,7 +16,8 @@ import (
 const chunk = 8 << 20
 
 // content copies a regular file to a new name. It uses a reflink if the file system supports that.
-func (p *pass) content(handle, target int, name string, size int64) error {
+// finish is called with both files still open.
+func (p *pass) content(handle, target int, name string, size int64, finish func(from, to int) error) error {
 	from, err := openAt(unix.AT_FDCWD, procPath(handle), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		if p.mode == Early {
@@ -34,6 +35,9 @@ func (p *pass) content(handle, target int, name string, size int64) error {
 	}
 	if size > 0 {
 		err = p.blocks(from, to, size)
+	}
+	if err == nil {
+		err = finish(fd(from), fd(to))
 	}
 	return errors.Join(err, to.Close())
 }

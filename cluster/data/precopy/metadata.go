@@ -23,9 +23,9 @@ func version(info *unix.Stat_t) string {
 }
 
 // stampOf returns the source version that a copy has recorded, or "" if there is none.
-func stampOf(directory int, name string) string {
+func stampOf(path string) string {
 	var value [80]byte
-	size, err := unix.Lgetxattr(procPath(directory)+"/"+name, stampName, value[:])
+	size, err := unix.Lgetxattr(path, stampName, value[:])
 	if err != nil {
 		return ""
 	}
@@ -33,16 +33,18 @@ func stampOf(directory int, name string) string {
 }
 
 // stamp records the version of a copy. If it cannot, the next pass copies the file again.
-func stamp(directory int, name string, original *unix.Stat_t) {
-	_ = unix.Lsetxattr(procPath(directory)+"/"+name, stampName, []byte(version(original)), 0)
+func stamp(file int, original *unix.Stat_t) {
+	if value := []byte(version(original)); unix.Fsetxattr(file, stampName, value, 0) == unix.EBADF { // O_PATH
+		_ = unix.Setxattr(procPath(file), stampName, value, 0)
+	}
 }
 
-// metadata copies an open file's owner, attributes, mode and times. It sets the owner first,
-// because chown clears capabilities and the set-id bits.
-func (p *pass) metadata(handle, target int, name string, info *unix.Stat_t) error {
-	err := unix.Fchownat(target, name, int(info.Uid), int(info.Gid), unix.AT_SYMLINK_NOFOLLOW)
+// metadata copies an open file's owner, attributes, mode and times to another, which is name in
+// target. It sets the owner first, because chown clears capabilities and the set-id bits.
+func (p *pass) metadata(from, to, target int, name string, info *unix.Stat_t) error {
+	err := unix.Fchownat(to, "", int(info.Uid), int(info.Gid), unix.AT_EMPTY_PATH)
 	if err == nil {
-		err = p.attributes(procPath(handle), procPath(target)+"/"+name)
+		err = p.attributes(from, to)
 	}
 	if err == nil && kind(info) != unix.S_IFLNK {
 		err = unix.Fchmodat(target, name, info.Mode&0o7777, 0)
@@ -54,28 +56,27 @@ func (p *pass) metadata(handle, target int, name string, info *unix.Stat_t) erro
 }
 
 // attributes copies extended attributes, which include ACLs. It removes others, such as an ACL that
-// the copy has inherited. from is a procPath, which resolves to the file itself even if that is a
-// symbolic link.
-func (p *pass) attributes(from, to string) error {
-	wanted, err := p.list(unix.Listxattr, from)
+// the copy has inherited. A procPath resolves to the file itself, even if that is a symbolic link.
+func (p *pass) attributes(from, to int) error {
+	wanted, err := p.list(from)
 	if err != nil {
 		return err
 	}
-	present, err := p.list(unix.Llistxattr, to)
+	present, err := p.list(to)
 	if err != nil {
 		return err
 	}
 	for _, name := range present {
 		if name != selinuxLabel && !slices.Contains(wanted, name) {
-			if err := unix.Lremovexattr(to, name); err != nil {
+			if err := unix.Removexattr(procPath(to), name); err != nil {
 				return fmt.Errorf("remove the attribute %.60q: %w", name, err)
 			}
 		}
 	}
 	for _, name := range wanted {
-		size, err := unix.Getxattr(from, name, p.buffer)
+		size, err := unix.Getxattr(procPath(from), name, p.buffer)
 		if err == nil {
-			err = unix.Lsetxattr(to, name, p.buffer[:size], 0)
+			err = unix.Setxattr(procPath(to), name, p.buffer[:size], 0)
 		}
 		// ENODATA: it has just been removed, which the ctime shows
 		if err != nil && !errors.Is(err, unix.ENODATA) && (name != selinuxLabel || !errors.Is(err, unix.EOPNOTSUPP)) {
@@ -86,10 +87,10 @@ func (p *pass) attributes(from, to string) error {
 }
 
 // list returns the names of a file's attributes, without the stamp.
-func (p *pass) list(call func(string, []byte) (int, error), file string) ([]string, error) {
-	size, err := call(file, p.buffer[:1]) // the kernel allocates the whole buffer, and most files have none
-	if errors.Is(err, unix.ERANGE) {
-		size, err = call(file, p.buffer)
+func (p *pass) list(file int) ([]string, error) {
+	size, err := unix.Flistxattr(file, p.buffer[:1])               // the kernel allocates the whole buffer, and most files have none
+	if errors.Is(err, unix.ERANGE) || errors.Is(err, unix.EBADF) { // EBADF: O_PATH
+		size, err = unix.Listxattr(procPath(file), p.buffer)
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, nil

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -34,14 +35,24 @@ type pass struct {
 
 func (p *pass) where() string { return path.Join(append([]string{"."}, p.names...)...) }
 
+// pathOf returns a path of the current directory's copy, for reading stamps. A path through /proc
+// works at any depth, but resolving it takes half the time of a pass over unchanged files.
+func (p *pass) pathOf(target *os.File) string {
+	if direct := p.target + "/" + strings.Join(p.names, "/"); len(direct) < 512 {
+		return direct
+	}
+	return procPath(fd(target))
+}
+
 // directory updates a directory's copy.
 func (p *pass) directory(source, target *os.File) error {
 	before, err := statAt(fd(source), ".")
 	if err != nil {
 		return changed(err)
 	}
+	targetPath := p.pathOf(target)
 	// If the directory is unchanged, its copy has no extra entries. Its files may still differ.
-	known, settled := stampOf(fd(target), ".") == version(before), p.isSettled(before)
+	known, settled := stampOf(targetPath+"/.") == version(before), p.isSettled(before)
 	if !known {
 		_ = unix.Fremovexattr(fd(target), stampName) // it may have none
 		if err := prune(source, target); err != nil {
@@ -51,7 +62,7 @@ func (p *pass) directory(source, target *os.File) error {
 	touched, depth := false, len(p.names)
 	err = eachName(source, func(name string) error {
 		p.names = append(p.names[:depth], name)
-		wrote, err := p.entry(fd(source), fd(target), name)
+		wrote, err := p.entry(fd(source), fd(target), targetPath, name)
 		if errors.Is(err, errChanged) && p.mode != Frozen {
 			wrote, err = true, remove(fd(target), name)
 		}
@@ -71,11 +82,11 @@ func (p *pass) directory(source, target *os.File) error {
 	case known && !touched:
 		return nil
 	}
-	if err := p.metadata(fd(source), fd(target), ".", before); err != nil {
+	if err := p.metadata(fd(source), fd(target), fd(target), ".", before); err != nil {
 		return err
 	}
 	if p.mode == Early && settled {
-		stamp(fd(target), ".", before) // any later change gives the source a different ctime
+		stamp(fd(target), before) // any later change gives the source a different ctime
 	}
 	return nil
 }
@@ -92,7 +103,7 @@ func prune(source, target *os.File) error {
 }
 
 // entry updates one name of a directory, and reports whether it has written to that directory.
-func (p *pass) entry(source, target int, name string) (wrote bool, err error) {
+func (p *pass) entry(source, target int, targetPath, name string) (wrote bool, err error) {
 	if p.ctx.Err() != nil {
 		return false, context.Cause(p.ctx)
 	}
@@ -112,7 +123,7 @@ func (p *pass) entry(source, target int, name string) (wrote bool, err error) {
 		}
 		return true, remove(target, name)
 	}
-	if stampOf(target, name) == version(info) {
+	if stampOf(targetPath+"/"+name) == version(info) {
 		return false, nil
 	}
 	if err := remove(target, name); err != nil {
@@ -177,22 +188,21 @@ func (p *pass) file(source, target int, name string, info *unix.Stat_t) error {
 	if kind(&now) != kind(info) || p.mode != Live && now.Ino != info.Ino {
 		return errChanged
 	}
-	if err := p.create(handle, target, name, &now); err != nil {
-		return err
-	}
-	if err := errors.Join(p.metadata(handle, target, name, &now), unix.Fstat(handle, &now)); err != nil {
-		return err
-	}
 	link := passing
-	switch {
-	case p.mode == Frozen && now.Ctim != info.Ctim:
-		return errChanged
-	case p.mode == Early && version(&now) == version(info):
-		stamp(target, name, info)
-		link = lasting
-	}
-	if info.Nlink == 1 {
+	err = p.create(handle, target, name, &now, func(from, to int) error {
+		switch err := errors.Join(p.metadata(from, to, target, name, &now), unix.Fstat(from, &now)); {
+		case err != nil:
+			return err
+		case p.mode == Frozen && now.Ctim != info.Ctim:
+			return errChanged
+		case p.mode == Early && version(&now) == version(info):
+			stamp(to, info)
+			link = lasting
+		}
 		return nil
+	})
+	if err != nil || info.Nlink == 1 {
+		return err
 	}
 	if err := os.MkdirAll(filepath.Dir(link), 0o700); err != nil {
 		return err
@@ -200,18 +210,29 @@ func (p *pass) file(source, target int, name string, info *unix.Stat_t) error {
 	return unix.Linkat(target, name, unix.AT_FDCWD, link, 0)
 }
 
-func (p *pass) create(handle, target int, name string, info *unix.Stat_t) error {
+// create makes a copy without metadata, and passes descriptors of the original and the copy to
+// finish. Those of a link or a pipe are opened with O_PATH.
+func (p *pass) create(handle, target int, name string, info *unix.Stat_t, finish func(from, to int) error) (err error) {
 	switch kind(info) {
 	case unix.S_IFIFO:
-		return unix.Mknodat(target, name, unix.S_IFIFO|0o600, 0)
+		err = unix.Mknodat(target, name, unix.S_IFIFO|0o600, 0)
 	case unix.S_IFLNK:
-		size, err := unix.Readlinkat(handle, "", p.buffer)
-		if err != nil {
-			return err
+		var size int
+		if size, err = unix.Readlinkat(handle, "", p.buffer); err == nil {
+			err = unix.Symlinkat(string(p.buffer[:size]), target, name)
 		}
-		return unix.Symlinkat(string(p.buffer[:size]), target, name)
+	default:
+		return p.content(handle, target, name, info.Size, finish)
 	}
-	return p.content(handle, target, name, info.Size)
+	if err != nil {
+		return err
+	}
+	to, err := openAt(target, name, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	return finish(handle, fd(to))
 }
 
 // changed converts the errors for a removed or replaced entry to errChanged.

@@ -304,6 +304,21 @@ func TestUnflushedCopyIsNotTrusted(t *testing.T) {
 	wantSame(t, source, target)
 }
 
+func TestLongPathsAreCopiedOnce(t *testing.T) {
+	source, target := directories(t, t.TempDir())
+	root, err := os.OpenRoot(source)
+	require.NoError(t, err)
+	defer root.Close()
+	deep := strings.Repeat(strings.Repeat("d", 255)+"/", 20) // longer than PATH_MAX
+	require.NoError(t, errors.Join(root.MkdirAll(deep, 0o700), root.WriteFile(deep+"file", []byte("data"), 0o600)))
+	age()
+	c := open(t, source, target, Options{})
+	run(t, c, Early)
+	if result := run(t, c, Frozen); result != (Result{Bytes: 4}) {
+		t.Errorf("the last pass: %+v", result)
+	}
+}
+
 func TestDepthIsBounded(t *testing.T) {
 	source, target := directories(t, t.TempDir())
 	require.NoError(t, os.MkdirAll(source+strings.Repeat("/d", maxDepth+1), 0o700))

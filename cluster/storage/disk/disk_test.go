@@ -57,6 +57,31 @@ func (c *comparer) Write(got []byte) (int, error) {
 	return len(got), nil
 }
 
+// A pipe gets references to pages instead of copies. Data beyond the end of the file is zero.
+func TestExportToAPipe(t *testing.T) {
+	const size = 24<<20 + sectorSize
+	raw, path := sparse(t, size), filepath.Join(t.TempDir(), "disk.qcow2")
+	require.NoError(t, Import(t.Context(), raw, size, path))
+	require.NoError(t, Grow(t.Context(), path, 32<<20))
+	tool(t, "qemu-io", "-c", "write 31M 64k", path)
+	info, err := os.Stat(path)
+	require.NoError(t, err)
+	require.NoError(t, os.Truncate(path, info.Size()-1000))
+	tool(t, "qemu-img", "convert", "-O", "raw", path, path+".raw")
+	want, err := os.ReadFile(path + ".raw")
+	require.NoError(t, err)
+
+	output, input, err := os.Pipe()
+	require.NoError(t, err)
+	defer output.Close()
+	exported := make(chan error, 1)
+	go func() { exported <- errors.Join(Export(t.Context(), Qcow2(path), input), input.Close()) }()
+	got, err := io.ReadAll(output)
+	if err := errors.Join(err, <-exported); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got %d bytes that differ from the disk's %d: %v", len(got), len(want), err)
+	}
+}
+
 func TestImportAndExport(t *testing.T) {
 	for _, size := range []int64{sectorSize, clusterSize, 540672, 5<<20 + sectorSize, perTable*clusterSize + clusterSize} {
 		raw, path := sparse(t, size), filepath.Join(t.TempDir(), "disk.qcow2")

@@ -21,6 +21,7 @@ type extent struct {
 }
 
 // Export writes the whole virtual size of a standalone disk in raw format, with constant memory.
+// If w is a pipe, the disk must not change until the pipe has been read.
 func Export(ctx context.Context, from storage.File, w io.Writer) error {
 	name, err := filename(from, storage.File{})
 	if err != nil {
@@ -74,15 +75,16 @@ func (x *exporter) write(ctx context.Context, e extent) error {
 			return context.Cause(ctx)
 		}
 		piece, read := x.buffer[:min(end-x.written, int64(len(x.buffer)))], 0
+		if spliced := x.splice(e, len(piece)); spliced > 0 {
+			x.written += int64(spliced)
+			continue
+		}
 		if !e.Zero {
 			var err error
 			// QEMU, too, reads zeros beyond the end of the file.
 			if read, err = x.file.ReadAt(piece, *e.Offset+x.written-e.Start); err != nil && !errors.Is(err, io.EOF) {
 				return err
 			}
-		} else if spliced := spliceZeros(x.w, len(piece)); spliced > 0 {
-			x.written += int64(spliced)
-			continue
 		}
 		clear(x.buffer[read:max(read, x.dirty)])
 		x.dirty = read
@@ -97,10 +99,10 @@ func (x *exporter) write(ctx context.Context, e extent) error {
 // neverWritten is shared with pipes, which refer to its pages until they are read.
 var neverWritten [1 << 20]byte
 
-// spliceZeros puts up to size zeros into a pipe without copying them, which matters because most
-// disks are largely empty. It returns 0 if w is not a pipe, or has failed.
-func spliceZeros(w io.Writer, size int) (spliced int) {
-	file, ok := w.(*os.File)
+// splice puts up to size of an extent's next bytes into a pipe without copying them. It returns 0
+// if the writer is not a pipe, the file has ended, or anything has failed.
+func (x *exporter) splice(e extent, size int) (spliced int) {
+	file, ok := x.w.(*os.File)
 	if !ok {
 		return 0
 	}
@@ -108,10 +110,15 @@ func spliceZeros(w io.Writer, size int) (spliced int) {
 	if err != nil {
 		return 0
 	}
-	zeros := []unix.Iovec{{Base: &neverWritten[0]}}
-	zeros[0].SetLen(min(size, len(neverWritten)))
-	_ = raw.Write(func(fd uintptr) bool { // the caller's own write reports an error
-		spliced, err = unix.Vmsplice(int(fd), zeros, unix.SPLICE_F_NONBLOCK)
+	_ = raw.Write(func(pipe uintptr) bool { // the caller's own read or write reports an error
+		if e.Zero {
+			zeros := []unix.Iovec{{Base: &neverWritten[0]}}
+			zeros[0].SetLen(min(size, len(neverWritten)))
+			spliced, err = unix.Vmsplice(int(pipe), zeros, unix.SPLICE_F_NONBLOCK)
+		} else {
+			n, failure := unix.Splice(int(x.file.Fd()), new(*e.Offset+x.written-e.Start), int(pipe), nil, size, unix.SPLICE_F_NONBLOCK)
+			spliced, err = int(n), failure
+		}
 		return err != unix.EAGAIN
 	})
 	return max(spliced, 0)

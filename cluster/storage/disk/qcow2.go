@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -128,11 +129,13 @@ func (w *writer) add(data []byte) uint64 {
 	return uint64(offset)
 }
 
+// readSize lets the writer of a pipe continue with a large block, and still fits a CPU's cache.
+const readSize = 8 * clusterSize
+
 func (w *writer) fill(ctx context.Context, r io.Reader) error {
-	buffer, l2, zeros := make([]byte, clusterSize), make([]byte, clusterSize), make([]byte, clusterSize)
-	for at := int64(0); at < w.size; at += clusterSize {
-		data := buffer[:min(clusterSize, w.size-at)]
-		n, err := io.ReadFull(r, data)
+	buffer, l2, zeros := make([]byte, readSize), make([]byte, clusterSize), make([]byte, clusterSize)
+	for at := int64(0); at < w.size; {
+		n, err := io.ReadFull(r, buffer[:min(readSize, w.size-at)])
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -143,13 +146,16 @@ func (w *writer) fill(ctx context.Context, r io.Reader) error {
 		case err != nil:
 			return err
 		}
-		index := at / clusterSize
-		if !bytes.Equal(data, zeros[:n]) {
-			binary.BigEndian.PutUint64(l2[8*(index%perTable):], w.add(data)|unshared)
-		}
-		if last := (index+1)%perTable == 0 || at+clusterSize >= w.size; last && !bytes.Equal(l2, zeros) {
-			binary.BigEndian.PutUint64(w.l1[8*(index/perTable):], w.add(l2)|unshared)
-			clear(l2)
+		for data := range slices.Chunk(buffer[:n], clusterSize) {
+			index := at / clusterSize
+			at += int64(len(data))
+			if !bytes.Equal(data, zeros[:len(data)]) {
+				binary.BigEndian.PutUint64(l2[8*(index%perTable):], w.add(data)|unshared)
+			}
+			if last := (index+1)%perTable == 0 || at == w.size; last && !bytes.Equal(l2, zeros) {
+				binary.BigEndian.PutUint64(w.l1[8*(index/perTable):], w.add(l2)|unshared)
+				clear(l2)
+			}
 		}
 	}
 	n, err := io.ReadFull(r, buffer[:1])
