@@ -5,6 +5,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -19,10 +20,9 @@ const (
 	NoRoom // its node is so short of disk space that it will erase the data at once
 )
 
-// Given refines an outlook with the last measurement of the node's disk. Package trash keeps a
-// tenth of a disk free, or 2 GiB if that is less.
+// Given refines an outlook with the last measurement of the node's disk.
 func (o Outlook) Given(disk cluster.Amount) Outlook {
-	if o == Kept && disk.AvailableMiB >= 0 && disk.AvailableMiB < min(disk.TotalMiB/10, 2<<10) {
+	if o == Kept && disk.AvailableMiB >= 0 && disk.AvailableMiB<<20 < usage.TrashReserve(disk.TotalMiB<<20) {
 		return NoRoom
 	}
 	return o

@@ -18,9 +18,6 @@ import (
 // runs under Spare and aborts at usage.Reserve, before it can trigger an eviction. Only MakeRoom
 // evicts for a copy, and only if the whole copy then fits.
 
-// The trash keeps a tenth of a disk free, or maxReserve if that is less.
-const maxReserve = 2 << 30
-
 // Spare limits Relieve to disks that are almost full, until end is called. Call end after a failed
 // copy has been removed.
 func (t *Trash) Spare() (end func()) {
@@ -188,7 +185,7 @@ func spaceOf(path string) (space, error) {
 
 // low reports whether writing bytes would leave less free than the trash normally maintains.
 func (s space) low(bytes int64) bool {
-	return s.free-bytes < min(s.size/10, maxReserve) || s.freeInodes < s.inodes/100
+	return s.free-bytes < usage.TrashReserve(s.size) || s.freeInodes < s.inodes/100
 }
 
 // missing returns how many more bytes must be free for a copy of the given size to succeed.

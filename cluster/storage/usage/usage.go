@@ -23,6 +23,9 @@ const maxPath = 4000 // programs cannot open a longer one
 // when the file system that holds its disks is full.
 func Reserve(size int64) int64 { return min(size/10, 512<<20) }
 
+// TrashReserve returns how many bytes of a file system a node keeps free by erasing deleted data.
+func TrashReserve(size int64) int64 { return min(size/10, 2<<30) }
+
 // InodeReserve is like [Reserve], but for inodes.
 func InodeReserve(inodes int64) int64 { return inodes / 200 }
 
