@@ -46,16 +46,19 @@ func Rollback(tx store.Tx, t Target, c Copy, options RollbackOptions) (cluster.R
 	return t.replace(tx, c, r, options)
 }
 
-// Retry repeats the failed restore that a target waits for.
+// Retry repeats the failed restore that a target waits for, together with the target's other failed
+// restores from the same copy: the recovery of a lost node begins one for each piece of data.
 func Retry(tx store.Tx, t Target, options RollbackOptions) (cluster.Restore, error) {
-	var id string
+	var ids []string
 	if t.Instance != nil {
-		id = t.Instance.Restoring
+		ids = []string{t.Instance.Restoring}
 	}
 	for _, v := range t.Volumes {
-		id = cmp.Or(id, v.Restoring)
+		if !slices.Contains(ids, v.Restoring) {
+			ids = append(ids, v.Restoring)
+		}
 	}
-	old, err := state.Restores.Get(tx, id)
+	old, err := state.Restores.Get(tx, cmp.Or(ids...))
 	if err != nil || old.State != cluster.CopyFailed {
 		return old, state.Conflictf("%s does not wait for a failed restore; name a snapshot or backup to roll it back to", t.title())
 	}
@@ -66,9 +69,20 @@ func Retry(tx store.Tx, t Target, options RollbackOptions) (cluster.Restore, err
 	if err := c.check(); err != nil {
 		return old, err
 	}
-	r := Remaining(tx, old)
+	var r cluster.Restore
+	for _, id := range ids {
+		if failed, err := state.Restores.Get(tx, id); err == nil && failed.State == cluster.CopyFailed && failed.Source == old.Source {
+			failed = Remaining(tx, failed)
+			r.Instance, r.Parts = cmp.Or(r.Instance, failed.Instance), append(r.Parts, failed.Parts...)
+			for _, warning := range failed.Warnings {
+				if !slices.Contains(r.Warnings, warning) {
+					r.Warnings = append(r.Warnings, warning)
+				}
+			}
+		}
+	}
 	options.repeats = true
-	return t.replace(tx, c, cluster.Restore{Instance: r.Instance, Parts: r.Parts, Warnings: r.Warnings}, options)
+	return t.replace(tx, c, r, options)
 }
 
 // Remaining returns a restore without the targets that have been deleted, or no longer wait for it.
