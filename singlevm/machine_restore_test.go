@@ -111,12 +111,17 @@ func (m *machine) moved(ctx context.Context, c *client.Client, instances []api.I
 // operate runs the ciao command as an operator; it must succeed.
 func (m *machine) operate(args ...string) {
 	m.Helper()
-	as := layout{DefaultDirectory}.client(operatorName)
-	got := m.run(exec.Command(m.program("ciao"), append(args, "--controller", as.Controller, "--cert", as.Certificate, "--ca-cert", as.CA)...))
+	got := m.asOperator(args...)
 	if got.code != 0 {
 		m.Fatalf("ciao %s ended with %d:\n%s%s", strings.Join(args, " "), got.code, got.out, got.err)
 	}
 	m.Log(got.out, got.err)
+}
+
+func (m *machine) asOperator(args ...string) said {
+	m.Helper()
+	as := layout{DefaultDirectory}.client(operatorName)
+	return m.run(exec.Command(m.program("ciao"), append(args, "--controller", as.Controller, "--cert", as.Certificate, "--ca-cert", as.CA)...))
 }
 
 // container is the state of an instance's container; empty when there is none.

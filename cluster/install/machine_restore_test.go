@@ -40,8 +40,8 @@ volumes:
   data:
 `
 
-// The workload pg keeps its database in the VOLUME of its image, and the VM its token on its root
-// disk.
+// The workload pg keeps its database in the VOLUME of its image, and a file on a volume. The VM
+// keeps its token on its root disk.
 const blueWorkloads = `
 workloads:
 - {name: pg, kind: container, image: postgresql, secrets: [token], volumes: [{size_mib: 8, target: /scratch, ephemeral: true}]}
@@ -257,7 +257,9 @@ func (d *disaster) fill() string {
 	blue("create", "secret", "token", "--file", d.write("secret", rand.Text()))
 	blue("apply", "-f", d.write("blue.yaml", blueWorkloads))
 	blue("create", "instance", "guest", "--name", "guest")
-	blue("create", "instance", "pg", "--name", "pg", "--wait")
+	blue("create", "volume", "dumps", "--size", "8MiB")
+	blue("create", "instance", "pg", "--name", "pg", "--volume", "dumps:/dumps", "--wait")
+	blue("exec", "pg", "--", "sh", "-c", "echo "+rand.Text()+" >/dumps/file")
 	blue("compose", "-f", d.write("shop/compose.yaml", shopProject), "up", "-d")
 	for _, instance := range []string{"pg", "shop-db-1"} {
 		d.sql(instance, "create table notes as select (random() * 1e9)::int as note from generate_series(1, 20000)")
@@ -281,7 +283,7 @@ func (d *disaster) contents() string {
 	lines := []string{
 		d.sql("pg", rows),
 		d.sql("shop-db-1", rows),
-		d.ciao("--tenant", "blue", "exec", "pg", "--", "cat", "/run/secrets/token"),
+		d.ciao("--tenant", "blue", "exec", "pg", "--", "cat", "/run/secrets/token", "/dumps/file"),
 		d.until(`token=[-0-9a-f]{36}\.`, "--tenant", "blue", "logs", "guest"),
 		d.until("ready", "--tenant", "blue", "show", "service", "shop-db", "-f", "{{.state}}"),
 		d.ciao("list", "users", "-f", "{{.id}}"),
@@ -310,7 +312,7 @@ func (d *disaster) restore(first, second computer) {
 	})
 	_, _ = killed.Process.Kill(), killed.Wait() // it may have finished
 
-	if said := d.enrol(first, restore...); !strings.Contains(said, "data of 5 volumes and instances") || strings.Contains(said, "warning") {
+	if said := d.enrol(first, restore...); !strings.Contains(said, "data of 6 volumes and instances") || strings.Contains(said, "warning") {
 		d.Errorf("init says:\n%s", said)
 	}
 	d.joinWithoutMount(second)
@@ -321,7 +323,7 @@ func (d *disaster) restore(first, second computer) {
 		d.Errorf("instances are placed before the store is settled: %s", placed)
 	}
 	d.ciao("store", "settle")
-	d.until(`^(ready\n?){5}$`, "list", "restores", "-f", "{{.state}}")
+	d.until(`^(ready\n?){6}$`, "list", "restores", "-f", "{{.state}}")
 	d.until("^stopped$", "--tenant", "green", "show", "instance", "asleep", "-f", "{{.state}}")
 	d.ciao("--tenant", "green", "start", "instance", "asleep", "--wait")
 }
@@ -358,6 +360,7 @@ func (d *disaster) loseNode(victim computer) {
 	blue := func(args ...string) { d.ciao(append([]string{"--tenant", "blue"}, args...)...) }
 	blue("compose", "-f", filepath.Join(d.files, "shop/compose.yaml"), "down", "-v")
 	blue("delete", "instance", "--all", "--wait")
+	blue("delete", "volume", "dumps")
 	green("delete", "instance", "--all", "--wait")
 	first := d.ciao("list", "nodes", "-f", `{{if and (eq .state "ready") (ne .hostname "`+victim.name+`")}}{{.id}}{{end}}`)
 	d.ciao("evacuate", first, "--wait")
