@@ -3,6 +3,7 @@ package cli_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -75,8 +76,10 @@ func TestSnapshotsAndRollbacks(t *testing.T) {
 	if s := ciao(t, "create", "instance", "--from", "monday", "--name", "late", "--wait"); s.code == 0 || !strings.Contains(s.err, "--retry") {
 		t.Fatalf("a failed restore: %+v", s)
 	}
-	a.Until("the instance shows the reason", func() bool {
-		return strings.Contains(show("instance", "late", "reason"), "rollback instance late --retry")
+	var advice string
+	a.Until("the instance's reason names the remedy", func() bool {
+		advice = regexp.MustCompile(`rollback volume \S+ --retry`).FindString(show("instance", "late", "reason"))
+		return advice != ""
 	})
 	if got := show("volume", "late-data", "state") + " " + show("instance", "late", "state"); got != "restoring scheduled" {
 		t.Errorf("the volume and the instance are %s", got)
@@ -85,7 +88,8 @@ func TestSnapshotsAndRollbacks(t *testing.T) {
 	if err := os.Rename(kept+".away", kept); err != nil {
 		t.Fatal(err)
 	}
-	works(t, "rollback", "instance", "late", "--retry", "--wait")
+	works(t, strings.Fields(advice+" --wait")...)
+	a.Until("the instance starts", func() bool { return show("instance", "late", "state") == "active" })
 	expect("late-data", "monday")
 
 	t.Run("another tenant", func(t *testing.T) {
