@@ -49,12 +49,13 @@ func (j job) collect(ctx context.Context, request task.Collect) (task.Result, er
 // RemoveLeftovers removes the unfinished copies of a killed launcher in the background, and closes
 // done afterwards. Meanwhile the trash does not evict because of the space that they occupy.
 func (w *Worker) RemoveLeftovers() (done <-chan struct{}) {
-	end, removed := w.config.Trash.Spare(), make(chan struct{})
+	end, freed, removed := w.config.Trash.Spare(), w.config.Trash.Freeing(), make(chan struct{})
 	area, ids, err := w.list(restoresArea)
 	go func() {
 		defer close(removed)
 		defer end()
 		err = errors.Join(err, w.config.Volumes.RemoveLeftovers())
+		freed() // not later: a retried restore may wait for this while it holds its lock
 		for _, id := range ids {
 			err = errors.Join(err, w.removeUncommitted(area, id))
 		}

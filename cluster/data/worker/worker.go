@@ -63,6 +63,9 @@ func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request
 	if request.Snapshot != nil || request.Backup != nil || request.Restore != nil {
 		defer w.config.Trash.Spare()()
 	}
+	if request.Backup != nil {
+		defer w.sweepStaging(false) // on a disk that is short of space, before the trash evicts
+	}
 	j := job{Config: w.config, worker: w, host: host, tenant: request.Tenant, report: report}
 	result, err := j.run(ctx, request)
 	if diskIsFull(err) && w.sweepStaging(true).removed {

@@ -28,6 +28,26 @@ func (t *Trash) Spare() (end func()) {
 	return sync.OnceFunc(func() { t.copies.Add(-1) })
 }
 
+// Freeing announces that space is being freed outside the trash. Evictions wait until done is
+// called. Calls must not overlap.
+func (t *Trash) Freeing() (done func()) {
+	if t == nil {
+		return func() {}
+	}
+	freed := make(chan struct{})
+	t.freed.Store(&freed)
+	return func() { close(freed) }
+}
+
+func (t *Trash) awaitFreed(ctx context.Context) {
+	if freed := t.freed.Load(); freed != nil {
+		select {
+		case <-*freed:
+		case <-ctx.Done():
+		}
+	}
+}
+
 // Relieve evicts deleted data from every disk whose free space is below its reserve.
 func (t *Trash) Relieve(ctx context.Context) {
 	if t == nil {
@@ -56,6 +76,9 @@ func (t *Trash) Relieve(ctx context.Context) {
 func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) (fits bool) {
 	if t == nil {
 		return false
+	}
+	if s, err := t.statfs(path); err == nil && s.missing(bytes) > 0 {
+		t.awaitFreed(ctx)
 	}
 	if t.InTheWay(path, bytes) && t.canFree(ctx, path, bytes) && t.InTheWay(path, bytes) {
 		t.evictWhile(ctx, path, func() bool {
@@ -89,6 +112,7 @@ func (t *Trash) WithRoom(ctx context.Context, size func() (int64, error), write 
 // evictWhile evicts deleted data from the file system of a path, as long as short returns true.
 func (t *Trash) evictWhile(ctx context.Context, path string, short func() bool) {
 	for ctx.Err() == nil && short() {
+		t.awaitFreed(ctx)
 		if t.sweep(ctx, false) && short() {
 			flush(path) // Btrfs frees the space only after a sync
 		}

@@ -43,6 +43,8 @@ type Trash struct {
 	sweeping  chan struct{} // held while files are erased
 	copies    atomic.Int32  // running calls of Spare
 
+	freed atomic.Pointer[chan struct{}] // see Freeing
+
 	mu         sync.Mutex
 	entries    map[string]*entry // by id
 	byInstance map[string]*entry // the newest of each

@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -191,6 +193,23 @@ func TestRunningCopyEvictsNothing(t *testing.T) {
 	end()
 	relieve(500)
 	b.has()
+}
+
+func TestEvictionWaitsForSpaceThatIsBeingFreed(t *testing.T) {
+	b := newBench(t)
+	b.deleteVolume("1", time.Hour)
+	for _, evict := range []func(context.Context){b.Relieve, func(ctx context.Context) { b.MakeRoom(ctx, b.directory, 1<<20) }} {
+		synctest.Test(t, func(t *testing.T) {
+			var free atomic.Int64
+			b.statfs = func(string) (space, error) { return space{size: 100 << 30, free: free.Load()}, nil }
+			done := b.Freeing()
+			go evict(t.Context())
+			synctest.Wait()
+			free.Store(10 << 30)
+			done()
+		})
+		b.has("1")
+	}
 }
 
 func TestNewVolumeEvictsOnlyIfItWillFit(t *testing.T) {
