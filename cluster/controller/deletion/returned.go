@@ -12,7 +12,8 @@ import (
 
 // followData releases an attached volume whose restore has failed, and its instances, from the node
 // of that restore, so that they can go back to the node that has returned with the data. It changes
-// nothing if one of the instances has other data where it is.
+// nothing if one of the instances has other data where it is, or if they are too many for one
+// transaction.
 func followData(tx store.Tx, v *cluster.Volume, node string) (err error) {
 	if v.Instance == "" || v.Shared() || node == inCeph || v.Node == node || !hasFailedRestore(tx, *v) {
 		return nil
@@ -21,8 +22,8 @@ func followData(tx store.Tx, v *cluster.Volume, node string) (err error) {
 	var instances []cluster.Instance
 	var volumes []cluster.Volume
 	for _, id := range users {
-		i, err := state.Instances.Get(tx, id)
-		if err != nil || i.Bound || !state.Ended(i.State) && i.State != cluster.Pending && i.State != cluster.Scheduled {
+		i, found := state.PeekInstance(tx, id)
+		if !found || i.Bound || !state.Ended(i.State) && i.State != cluster.Pending && i.State != cluster.Scheduled {
 			return nil
 		}
 		if i.Node != "" && i.Node != node {
@@ -39,12 +40,16 @@ func followData(tx store.Tx, v *cluster.Volume, node string) (err error) {
 			volumes = append(volumes, other)
 		}
 	}
+	if len(instances)+len(volumes) > store.MaxOperations/4 {
+		return nil
+	}
 	for _, other := range volumes {
 		_, _ = state.Volumes.Get(tx, other.ID) // protects it
 		other.Node = ""
 		err = errors.Join(err, state.Volumes.Put(tx, other))
 	}
 	for _, i := range instances {
+		_, _ = state.Instances.Get(tx, i.ID) // protects it
 		if state.Ended(i.State) {
 			state.LeaveNode(&i)
 		} else { // the reconciler withdraws it from its node
@@ -58,8 +63,8 @@ func followData(tx store.Tx, v *cluster.Volume, node string) (err error) {
 }
 
 func hasFailedRestore(r store.Reader, v cluster.Volume) bool {
-	restore, err := state.Restores.Get(r, v.Restoring)
-	return err == nil && restore.State == cluster.CopyFailed
+	restore := state.Restores.Peek(r, v.Restoring)
+	return restore != nil && restore.State == cluster.CopyFailed
 }
 
 // isRestoring reports whether a tenant's volume or instance waits for a restore.

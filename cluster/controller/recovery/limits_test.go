@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/uuid"
@@ -25,6 +26,20 @@ func TestVolumeWithManyInstances(t *testing.T) {
 	w.volume("unsaved", "", shared)
 	if got := w.abandon(true); got.Restored != 1 || !slices.Equal(got.Unrestored, []string{"volume unsaved of tenant blue: it has no backup"}) {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestSharersWithManyLostCaches(t *testing.T) {
+	w := newWorld(t)
+	var mounts []cluster.VolumeMount
+	for n := range store.MaxOperations {
+		i := w.instance(fmt.Sprint("web-", n))
+		w.volume("cache-"+i.Name, i.ID, func(v *cluster.Volume) { v.NoBackup = true })
+		mounts = append(mounts, cluster.VolumeMount{Instance: i.ID, Place: cluster.VolumePlace{Target: "/data", Shared: true}})
+	}
+	w.backUp(1, nil, []cluster.Volume{w.volume("saved", "", func(v *cluster.Volume) { v.State = cluster.VolumeAttached; v.SetMounts(mounts) })})
+	if got := w.abandon(true); got.Restored != 1 || len(got.Unrestored) == 0 || !strings.Contains(got.Unrestored[0], "cache-") {
+		t.Errorf("got %+v, want the shared volume restored, and the remaining caches named", got)
 	}
 }
 

@@ -105,8 +105,11 @@ func homeOf(r store.Reader, i cluster.Instance) string {
 	for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
 		nodes = append(nodes, v.Node)
 	}
-	own, _ := state.Restores.Get(r, i.Restoring)
-	nodes = append(nodes, own.Node, i.Spec.Requirements.Node, request.Beside) // a lost volume hides these in the request
+	// A lost volume hides the following nodes in the request.
+	if own := state.Restores.Peek(r, i.Restoring); own != nil {
+		nodes = append(nodes, own.Node)
+	}
+	nodes = append(nodes, i.Spec.Requirements.Node, request.Beside)
 	return cmp.Or(slices.DeleteFunc(nodes, func(id string) bool { return isLost(r, id) })...)
 }
 

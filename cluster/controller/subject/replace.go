@@ -181,6 +181,10 @@ func (p *replacement) resetLost() error {
 			if v.State != cluster.VolumeLost || !Dispensable(v, i) {
 				continue
 			}
+			if p.tx.Operations() >= store.MaxOperations/2 {
+				p.restore.Warnings = append(p.restore.Warnings, "too many lost volumes to recreate at once; roll back each instance that stays failed")
+				return nil
+			}
 			_, _ = state.Volumes.Get(p.tx, v.ID) // protects it
 			v.State, v.Reason, v.Node, v.Made, v.Revision, v.Source = cluster.VolumeAttached, "", "", false, 0, ""
 			p.restore.Warnings = append(p.restore.Warnings, fmt.Sprintf("volume %s is lost and has no copy, so it is created anew", state.VolumeName(v)))
