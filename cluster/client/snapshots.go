@@ -158,10 +158,25 @@ func (c *Client) RestoredInstances(ctx context.Context, r api.Restore) (starting
 		case err != nil && !errors.Is(err, cluster.ErrNotFound):
 			return nil, err
 		case i.Desired == cluster.WantActive && i.Job == "" && (i.State != cluster.Exited || i.Changed.After(r.Created)):
+			if err := c.checkOtherRestore(ctx, i); err != nil {
+				return nil, err
+			}
 			starting = append(starting, i)
 		}
 	}
 	return starting, nil
+}
+
+// checkOtherRestore fails if an instance cannot start because a restore from another copy has
+// failed.
+func (c *Client) checkOtherRestore(ctx context.Context, i api.Instance) error {
+	if i.Restore == "" {
+		return nil
+	}
+	if other, err := c.Restore(ctx, i.Restore); err != nil || other.State != cluster.CopyFailed {
+		return nil // waiting for the instance reports the errors that matter
+	}
+	return failed(cluster.ErrConflict, "instance %s waits for another restore, which has failed; run `ciao rollback instance %[1]s --retry`", i.Name)
 }
 
 type copyStatus struct {

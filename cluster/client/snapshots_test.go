@@ -45,3 +45,20 @@ func TestServiceMayReplaceARestoredInstance(t *testing.T) {
 		}
 	}
 }
+
+func TestInstanceBehindAnotherFailedRestoreIsNotAwaited(t *testing.T) {
+	c := strange(t, func(w http.ResponseWriter, r *http.Request) { // the id of an instance is the state of its restore
+		w.Header().Set("Content-Type", "application/json")
+		if id := path.Base(r.URL.Path); strings.Contains(r.URL.Path, "/restores/") {
+			json.NewEncoder(w).Encode(api.Restore{State: cluster.CopyState(id)})
+		} else {
+			json.NewEncoder(w).Encode(api.Instance{Name: "db", Desired: cluster.WantActive, Restore: id})
+		}
+	})
+	if starting, err := c.RestoredInstances(t.Context(), api.Restore{Instance: "running"}); err != nil || len(starting) != 1 {
+		t.Errorf("behind a running restore: %v, %v", starting, err)
+	}
+	if _, err := c.RestoredInstances(t.Context(), api.Restore{Instance: "failed"}); !strings.Contains(fmt.Sprint(err), "ciao rollback instance db --retry") {
+		t.Errorf("behind a failed restore: %v", err)
+	}
+}
