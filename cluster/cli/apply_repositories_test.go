@@ -72,14 +72,15 @@ func TestApplyRepositories(t *testing.T) {
 		t.Errorf("after %d updates: %+v", updates(), r)
 	}
 	appliesRepository(t, 0, "offsite changed schedule, time_zone, keep", besideSecrets(t, "password_file", "#", "credentials_file", "#"))
+	appliesRepository(t, 0, "has no schedule any more", edited)
 
 	const volume = "volumes: [{name: data, size_mib: 1}]\nrepositories:"
 	appliesRepository(t, 4, "its address is "+shopBucket+" and cannot change", besideSecrets(t, "/shop/", "/other", "repositories:", volume))
 	appliesRepository(t, 2, "wrong", besideSecrets(t, shopPassword, "another", "repositories:", volume))
 	refuses(t, 3, []string{"show", "volume", "data"}, "data")
 	works(t, "apply", "--prune", file(t, "name: shop\nrepositories: []\n"))
-	if show(); updates() != 2 {
-		t.Errorf("%d updates, want 2", updates())
+	if show(); updates() != 3 {
+		t.Errorf("%d updates, want 3", updates())
 	}
 
 	works(t, "delete", "repository", "offsite")

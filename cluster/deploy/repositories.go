@@ -72,6 +72,9 @@ func (p *Plan) supplyRepositories(ctx context.Context) (err error) {
 		if step.Result != api.PutUnchanged {
 			p.done++
 		}
+		if slices.Contains(step.Fields, "schedule") && r.Schedule == "" {
+			p.options.Observer.Send(Warning{"repository " + r.Name + " has no schedule any more, because the manifest gives none; it gets only manual backups"})
+		}
 		if r.ReadOnly {
 			p.options.Observer.Send(Warning{fmt.Sprintf(
 				"repository %s is attached read-only, so it gets no backups; if no other cluster writes to it, run `ciao update repository %[1]s --take-over`", r.Name)})
