@@ -62,8 +62,8 @@ func (s *session) createInstance() *cli.Command {
 			if request.Count < 1 {
 				return nil, terminal.Usage("--instances must be at least 1")
 			}
-			if request.Workload = strings.Join(args, ""); (request.Workload == "") == (request.From == "") {
-				return nil, terminal.Usage("give either a WORKLOAD, or --from with a snapshot or backup; --name names the instance")
+			if request.Workload = strings.Join(args, ""); request.Workload+request.From == "" {
+				return nil, terminal.Usage("WORKLOAD is missing; use: ciao create instance WORKLOAD, or --from with a snapshot or backup")
 			}
 			if created, err = c.CreateInstances(ctx, request); err != nil {
 				return nil, hintCreate(ctx, c, request, err)
