@@ -204,7 +204,7 @@ fuzz: ## Search for inputs that break something, FUZZTIME (1m) with each fuzz ta
 
 .PHONY: test-ceph
 test-ceph: build bin/testmachine ## Keep disks in a real Ceph cluster, with its packages (Debian) installed for that
-	@bin/singlevm install --tests --ceph
+	@bin/singlevm install --tests --ceph --no-start
 	@REQUIRE=all $(OWN) $(GO) $(TEST) $(AS_ROOT) -count=1 -p 1 -timeout 30m -run Ceph ./cluster/storage/ceph ./cluster/driver/vm
 	@$(MACHINE) -run Ceph ./singlevm
 

@@ -47,7 +47,7 @@ func TestFailedTenantMakesTheRunPartial(t *testing.T) {
 		w.volume(blue)
 		w.backUp()
 		first := w.archives()[0]
-		w.failing[blue] = true
+		w.toggleFailure(blue)
 		run := w.backUp()
 		if run.Result != cluster.BackupPartial || len(run.Missed) != 1 || !strings.HasPrefix(run.Missed[0], "tenant blue, volume ") {
 			w.Errorf("the run is %+v", run)
@@ -83,7 +83,7 @@ func TestRetentionKeepsWhatArchivesNeed(t *testing.T) {
 				tenant := tenants[random.IntN(2)]
 				switch k := random.IntN(len(volumes)); {
 				case random.IntN(3) == 0:
-					w.failing[tenant] = !w.failing[tenant]
+					w.toggleFailure(tenant)
 				case len(volumes) > 1 && random.IntN(2) == 0:
 					w.update(func(tx store.Tx) error { return state.Volumes.Remove(tx, volumes[k]) })
 					volumes = slices.Delete(volumes, k, k+1)

@@ -42,6 +42,12 @@ type server struct {
 	failing      map[string]bool // tenants whose backups fail
 }
 
+func (s *server) toggleFailure(tenant string) {
+	s.Lock()
+	defer s.Unlock()
+	s.failing[tenant] = !s.failing[tenant]
+}
+
 type repository struct {
 	checkFailure error
 	password     string
