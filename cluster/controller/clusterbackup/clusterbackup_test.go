@@ -97,21 +97,18 @@ func TestRetentionKeepsWhatArchivesNeed(t *testing.T) {
 				if r := w.after(24*time.Hour - lapse); r.Run.Number != uint64(day+1) || r.Run.Unfinished() || r.Reason != "" {
 					w.Fatalf("seed %d, day %d: the repository is %+v", seed, day, r)
 				}
-				archives, needed, stored := w.archives(), map[string]bool{}, 0
+				archives, needed, stored := w.archives(), map[string]bool{}, w.storedBackups()
 				for _, archive := range archives {
 					for _, tenant := range archive.Tenants {
 						for _, b := range tenant.Backups {
-							if needed[b.ID] = true; w.repositories[bucket+"/"+tenant.Folder].manifests[b.ID].ID == "" {
+							if needed[b.ID] = true; stored[b.ID] != bucket+"/"+tenant.Folder {
 								w.Fatalf("seed %d, day %d: the archive of %s has lost backup %s", seed, day, archive.Taken, b.Name)
 							}
 						}
 					}
 				}
-				for _, r := range w.repositories {
-					stored += len(r.manifests)
-				}
-				if stored != len(needed) || len(archives) > 3 || len(archives) < min(day+1, 2) {
-					w.Fatalf("seed %d, day %d: %d archives need %d backups, and %d are stored", seed, day, len(archives), len(needed), stored)
+				if len(stored) != len(needed) || len(archives) > 3 || len(archives) < min(day+1, 2) {
+					w.Fatalf("seed %d, day %d: %d archives need %d backups, and %d are stored", seed, day, len(archives), len(needed), len(stored))
 				}
 			}
 		})

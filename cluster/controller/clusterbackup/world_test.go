@@ -48,6 +48,19 @@ func (s *server) toggleFailure(tenant string) {
 	s.failing[tenant] = !s.failing[tenant]
 }
 
+// storedBackups maps the id of each tenant's backup to the address of its repository.
+func (s *server) storedBackups() map[string]string {
+	s.Lock()
+	defer s.Unlock()
+	addresses := map[string]string{}
+	for address, r := range s.repositories {
+		for id := range r.manifests {
+			addresses[id] = address
+		}
+	}
+	return addresses
+}
+
 type repository struct {
 	checkFailure error
 	password     string
