@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -104,6 +105,7 @@ type trip struct {
 	chosen  bool     // the next one has just proved that it is alive, so it needs no race
 	failed  attempts
 	refusal *http.Response // the first with api.ElsewhereHeader
+	problem api.Problem    // its body
 }
 
 func (t *trip) run() (*http.Response, error) {
@@ -147,9 +149,25 @@ func (t *trip) run() (*http.Response, error) {
 		}
 	}
 	if t.refusal != nil {
-		return t.refusal, nil
+		return t.refuse()
 	}
 	return nil, t.failed
+}
+
+// refuse returns the first refusal, and adds the controllers that did not answer at all. The server
+// cannot name them, because without a quorum it cannot authenticate the caller.
+func (t *trip) refuse() (*http.Response, error) {
+	var silent []string
+	for _, a := range t.failed {
+		silent = append(silent, a.address)
+	}
+	silent = appendNew(silent, t.survey.silent()...)
+	if len(silent) > 0 {
+		t.problem.Detail += " (no answer from " + strings.Join(silent, ", ") + ")"
+	}
+	data, err := json.Marshal(t.problem)
+	t.refusal.Body, t.refusal.ContentLength = io.NopCloser(bytes.NewReader(data)), int64(len(data))
+	return t.refusal, err
 }
 
 // send tries the next address. Unless connected is set, nothing was sent.
@@ -200,14 +218,13 @@ func (t *trip) choose(address string) {
 // keepRefusal keeps the first refusal, which is the answer if no controller serves the request.
 func (t *trip) keepRefusal(address string, response *http.Response) {
 	defer response.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(response.Body, maxProblem))
-	if err != nil {
+	var problem api.Problem
+	if err := json.NewDecoder(io.LimitReader(response.Body, maxProblem)).Decode(&problem); err != nil {
 		t.fail(attempt{address, err})
 		return
 	}
 	if t.open = t.open[1:]; t.refusal == nil {
-		t.refusal = new(*response)
-		t.refusal.Body = io.NopCloser(bytes.NewReader(data))
+		t.refusal, t.problem = new(*response), problem
 	}
 }
 

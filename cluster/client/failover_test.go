@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -264,12 +265,13 @@ func TestErrorsOfSeveralControllers(t *testing.T) {
 	}
 
 	// Neither a silent controller nor a second refusal is waited for.
-	others := f.serve(refusing)
-	c := f.client(f.serve(refusing).address, f.frozen(), others.address)
+	others, silent := f.serve(refusing), f.frozen()
+	c := f.client(f.serve(refusing).address, silent, others.address)
 	stickTo(c)
 	failoverOf(c).scout.timeout = 100 * time.Millisecond
 	_, err = c.CreateTenant(t.Context(), api.CreateTenant{Name: "red"})
-	if !errors.Is(err, cluster.ErrUnavailable) || err.Error() != "there is no quorum" || others.requests.Load() != 0 {
+	if !errors.Is(err, cluster.ErrUnavailable) || !regexp.MustCompile(`^there is no quorum \(no answer from .*`+silent).MatchString(err.Error()) ||
+		others.requests.Load() != 0 {
 		t.Errorf("after %d more requests: %v", others.requests.Load(), err)
 	}
 }

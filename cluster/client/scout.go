@@ -31,7 +31,8 @@ type probe struct {
 	address string
 	began   time.Time
 	done    chan struct{}
-	serves  bool // valid after done
+
+	answers, serves bool // valid after done
 }
 
 // reusable reports whether a probe is under way, or has succeeded recently.
@@ -57,27 +58,27 @@ func (s *scout) probe(address, authorization string) *probe {
 	s.latest[address] = p
 	go func() {
 		defer close(p.done)
-		p.serves = s.serves(address, authorization)
+		p.answers, p.serves = s.ask(address, authorization)
 	}()
 	return p
 }
 
-func (s *scout) serves(address, authorization string) bool {
+func (s *scout) ask(address, authorization string) (answers, serves bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, apiRoot(s.book.baseOf(address))+"/caller", nil)
 	if err != nil {
-		return false
+		return false, false
 	}
 	if authorization != "" {
 		request.Header.Set("Authorization", authorization)
 	}
 	response, err := s.transport.RoundTrip(request)
 	if err != nil {
-		return false
+		return false, false
 	}
 	defer response.Body.Close()
-	return !sendsElsewhere(response)
+	return true, !sendsElsewhere(response)
 }
 
 // survey returns the probes on behalf of one request. Its first call starts them.
@@ -114,4 +115,18 @@ func (s survey) serving(ctx context.Context, candidates []string) string {
 		}
 	}
 	return ""
+}
+
+// silent returns the addresses whose probes have ended without an answer.
+func (s survey) silent() (addresses []string) {
+	for _, p := range s() {
+		select {
+		case <-p.done:
+			if !p.answers {
+				addresses = append(addresses, p.address)
+			}
+		default:
+		}
+	}
+	return addresses
 }
