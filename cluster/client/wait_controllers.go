@@ -12,12 +12,18 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// controllerPoll is how often controllers are listed during a promotion or a demotion.
-const controllerPoll = 250 * time.Millisecond
+const (
+	// controllerPoll is how often controllers are listed during a promotion or a demotion.
+	controllerPoll = 250 * time.Millisecond
+	// reportAfter is how long a wait must last to be reported. A controller that is starting looks
+	// unreachable until the leader has probed it twice.
+	reportAfter = 3 * time.Second
+)
 
 // AwaitPromotion waits until each of the controllers votes, or is a learner on standby, and returns
-// all controllers. It calls progress when one of them begins to wait for something else. It waits
-// for a cluster that is unreachable, as during the restart of its first controller.
+// all controllers. It calls progress when one of them has had a new reason to wait for some
+// seconds. It waits for a cluster that is unreachable, as during the restart of its first
+// controller.
 func (c *Client) AwaitPromotion(ctx context.Context, promoted []api.Controller, progress func(api.Controller)) ([]api.Controller, error) {
 	return c.awaitControllers(ctx, "promotion", promoted, progress, func(_ context.Context, now api.Controller, gone bool) (bool, error) {
 		if gone || now.Demoting || now.Role == cluster.ControllerRemoved {
@@ -60,8 +66,8 @@ func (c *Client) awaitControllers(ctx context.Context, change string, wanted []a
 	isSettled settled,
 ) ([]api.Controller, error) {
 	wanted = slices.Clone(wanted)
-	told := map[string]string{}
-	var open api.Controller // the first that is not settled
+	told, since := map[string]string{}, map[string]time.Time{} // by id
+	var open api.Controller                                    // the first that is not settled
 	look := func() (all []api.Controller, done bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
 		defer cancel()
@@ -72,6 +78,9 @@ func (c *Client) awaitControllers(ctx context.Context, change string, wanted []a
 		for i := range wanted {
 			at := slices.IndexFunc(all, func(other api.Controller) bool { return other.ID == wanted[i].ID })
 			if at >= 0 {
+				if all[at].Waiting != wanted[i].Waiting || since[all[at].ID].IsZero() {
+					since[all[at].ID] = time.Now()
+				}
 				wanted[i] = all[at]
 			}
 			now := wanted[i]
@@ -82,7 +91,7 @@ func (c *Client) awaitControllers(ctx context.Context, change string, wanted []a
 				continue
 			case now.Failed:
 				return nil, false, failed(cluster.ErrConflict, "the %s of %s has failed: %s; repeat the command to try again", change, now.Name, now.Waiting)
-			case now.Waiting != told[now.ID] && now.Waiting != "":
+			case now.Waiting != told[now.ID] && now.Waiting != "" && time.Since(since[now.ID]) >= reportAfter:
 				told[now.ID] = now.Waiting
 				progress(now)
 			}

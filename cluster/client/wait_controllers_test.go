@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -45,6 +46,9 @@ func TestWaitsForControllers(t *testing.T) {
 		c.ID, c.Name = "2", "second"
 		return []api.Controller{c}
 	}
+	long := func(step []api.Controller) steps {
+		return slices.Repeat(steps{step}, int(reportAfter/controllerPoll)+1)
+	}
 	var (
 		joining  = step(api.Controller{Role: cluster.ControllerPromoting, Waiting: "joining"})
 		learning = step(api.Controller{Role: cluster.ControllerLearner, Waiting: "learning"})
@@ -61,13 +65,13 @@ func TestWaitsForControllers(t *testing.T) {
 		class  error
 		want   string // the progress, and the error
 	}{
-		"promoted through a restart": {script: script{steps: steps{joining, nil, joining, learning, voting}}, want: "joining learning <nil>"},
-		"on standby":                 {script: script{steps: steps{learning, standby}}, want: "learning <nil>"},
+		"promoted through a restart": {script: script{steps: slices.Concat(long(joining), steps{nil, joining, learning, voting})}, want: "joining <nil>"},
+		"on standby":                 {script: script{steps: append(long(learning), standby)}, want: "learning <nil>"},
 		"failed":                     {script: script{steps: steps{joining, broken}}, class: cluster.ErrConflict, want: "its port is taken; repeat"},
 		"demoted meanwhile":          {script: script{steps: steps{joining, gone}}, class: cluster.ErrConflict, want: "second was demoted"},
 		"stuck":                      {script: script{steps: steps{learning}}, class: cluster.ErrTimeout, want: "continues: learning"},
 		"never back":                 {script: script{steps: steps{joining, nil}}, class: cluster.ErrTimeout, want: "unknown: cannot reach"},
-		"demoted":                    {demote: true, script: script{steps: steps{demoting, erasing, gone}}, want: "demoting erasing <nil>"},
+		"demoted":                    {demote: true, script: script{steps: slices.Concat(long(demoting), long(erasing), steps{gone})}, want: "demoting erasing <nil>"},
 		"demoted while down":         {demote: true, script: script{steps{demoting, erasing}, cluster.NodeMissing}, want: "<nil>"},
 		"never erased":               {demote: true, script: script{steps: steps{erasing}}, class: cluster.ErrTimeout, want: "continues: erasing"},
 		"promoted meanwhile":         {demote: true, script: script{steps: steps{demoting, voting}}, class: cluster.ErrConflict, want: "promoted again"},
