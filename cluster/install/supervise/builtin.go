@@ -175,8 +175,8 @@ func programIdentity(file string) (string, error) {
 // Status implements Supervisor. Without a supervisor the daemons are looked at directly.
 func (b *builtin) Status(ctx context.Context) ([]Status, error) {
 	got, err := b.call(ctx, request{Status: true})
-	if err == nil {
-		return got.Status, nil
+	if err == nil || errors.Is(ctx.Err(), context.Canceled) {
+		return got.Status, err
 	}
 	daemons, err := b.config.daemons()
 	if err != nil {
@@ -184,7 +184,7 @@ func (b *builtin) Status(ctx context.Context) ([]Status, error) {
 	}
 	status := make([]Status, len(daemons))
 	for i, d := range daemons {
-		status[i] = Status{Name: d.Name, Problem: "nothing supervises it: run `singlevm setup` again"}
+		status[i] = Status{Name: d.Name, Problem: "nothing supervises it: repeat `ciao init`, `ciao join` or `singlevm setup`"}
 		if p, err := statefile.ReadJSON[pidfd.ID](b.config.pidFile(d.Name)); err == nil && p.Alive() {
 			status[i].Running, status[i].PID = true, p.PID
 		}
