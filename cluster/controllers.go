@@ -91,6 +91,8 @@ type ControllerReport struct {
 	MissingImages int      `json:"missing_images,omitempty"`
 	// Differing are the keys of its cluster file that differ from the cluster's settings.
 	Differing []string `json:"differing,omitempty"`
+	// FileProblem is why its cluster file cannot be loaded, which would fail its next restart.
+	FileProblem string `json:"file_problem,omitempty"`
 }
 
 // Causes that concern controllers.
@@ -98,6 +100,7 @@ const (
 	CauseNoQuorum       Cause = "no-quorum"       // it does not reach a majority of the voters
 	CauseOutdated       Cause = "outdated"        // a newer version has migrated the store
 	CauseStoreDisk      Cause = "store-disk"      // its member has stopped, because its disk is full
+	CauseRevoked        Cause = "revoked"         // it was demoted, or another controller has restored the store
 	CauseControllerDown Cause = "controller-down" // it does not answer
 	CauseNoMargin       Cause = "no-margin"       // the loss of one more voter would cost the quorum
 	CauseEvenVoters     Cause = "even-voters"     // one voter fewer would tolerate as many failures

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/ssntp"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // credential is what a request authenticates with. At most one field is set.
@@ -90,7 +91,11 @@ func (s *Server) identifyNode(conn *connection, state *tls.ConnectionState) (id 
 
 // identifyPeer reads the SSNTP id of a controller from the connection's certificate.
 func (s *Server) identifyPeer(conn *connection, state *tls.ConnectionState) (id string, proof *x509.Certificate, err error) {
-	return s.identifyDaemon(conn, state, ssntp.RoleController, "this is for controllers: the certificate of a controller is needed")
+	id, proof, err = s.identifyDaemon(conn, state, ssntp.RoleController, "this is for controllers: the certificate of a controller is needed")
+	if errors.Is(err, certs.ErrRevoked) { // the caller then stops serving
+		err = cluster.WithCause(err, cluster.CauseRevoked)
+	}
+	return id, proof, err
 }
 
 // identifyDaemon accepts a certificate with any of the roles.

@@ -98,7 +98,9 @@ func (e Environment) probe(ctx context.Context, peers *http.Client, address stri
 		return report, err
 	}
 	if response.StatusCode != http.StatusOK {
-		return report, fmt.Errorf("the controller at %s answers %s", address, response.Status)
+		var problem api.Problem
+		_ = json.Unmarshal(body, &problem) // any other body has no diagnosis
+		return report, cluster.Diagnose(fmt.Errorf("the controller at %s answers %s", address, response.Status), problem.Diagnosis)
 	}
 	return report, json.Unmarshal(body, &report)
 }

@@ -95,11 +95,13 @@ func (d controllerDaemon) lead(ctx context.Context, l *leadership, db *store.DB,
 		return run(ctx, l.config)
 	}
 	candidate := election.Election{
-		Store:    db,
-		Name:     cmp.Or(d.Config.Controller.Address, d.Config.Controller.Listen),
-		Scale:    d.Config.TimeScale,
-		Logger:   d.logger,
-		Eligible: func() bool { return d.schedulerAnswers() && members.Stands(db.Latest(), l.members.Self) },
+		Store:  db,
+		Name:   cmp.Or(d.Config.Controller.Address, d.Config.Controller.Listen),
+		Scale:  d.Config.TimeScale,
+		Logger: d.logger,
+		Eligible: func() bool {
+			return d.schedulerAnswers() && members.Stands(db.Latest(), l.members.Self, d.unreached(ctx))
+		},
 	}
 	return candidate.Run(ctx, func(ctx context.Context, term *election.Term) error {
 		config := l.config
@@ -110,6 +112,14 @@ func (d controllerDaemon) lead(ctx context.Context, l *leadership, db *store.DB,
 
 // schedulerAnswers is false while this machine's standby scheduler could not take over.
 func (d controllerDaemon) schedulerAnswers() bool { return d.standby == nil || d.standby.Answers() }
+
+// unreached returns the members of a replicated store that do not answer this one.
+func (d controllerDaemon) unreached(ctx context.Context) []uint64 {
+	if d.member == nil {
+		return nil
+	}
+	return d.member.Unreached(ctx)
+}
 
 // lone reports whether no other controller can share the store.
 func (e Environment) lone() bool { return !e.external() && !e.Config.Replicated() }

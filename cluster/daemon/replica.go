@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/blob/mirror"
+	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/members/settings"
@@ -93,6 +94,9 @@ func (d controllerDaemon) report(ctx context.Context) cluster.ControllerReport {
 	report := cluster.ControllerReport{Node: d.ownNode(), Version: d.Version, Identities: d.ownIdentities(), NoScheduler: !d.schedulerAnswers()}
 	if d.member != nil {
 		report.Member, report.Unreached = d.member.ID(), d.member.Unreached(ctx)
+	}
+	if _, err := config.Load(d.File); err != nil {
+		report.FileProblem = err.Error()
 	}
 	return report
 }

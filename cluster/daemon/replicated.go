@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver"
+	"github.com/ciaocloud/ciao/cluster/config/directory"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -24,6 +28,12 @@ const (
 	reasonOutdated = "a newer version of ciao has migrated the store; upgrade this controller"
 	reasonDiskFull = "the controller's disk is full, so its member of the store has stopped; free some space there"
 	reasonRemoved  = "this machine is no longer a controller; use another one"
+	reasonAhead    = "this learner has a newer version than the store, which only a voter may migrate; upgrade the voters"
+)
+
+var (
+	errRevoked = errors.New("another controller has revoked this one")
+	errAhead   = errors.New(reasonAhead)
 )
 
 // runReplicated runs a controller with its member of a replicated store. While it cannot serve, it
@@ -50,7 +60,7 @@ func (d controllerDaemon) runReplicated(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, etcdembed.ErrRemoved):
+		case errors.Is(err, etcdembed.ErrRemoved), errors.Is(err, errRevoked):
 			return d.refuseWhile(ctx, cluster.CauseNoQuorum, reasonRemoved, doNothing)
 		case !errors.Is(err, etcdembed.ErrDiskFull):
 			return err
@@ -73,7 +83,7 @@ func (d controllerDaemon) runReplicated(ctx context.Context) error {
 func (d controllerDaemon) runMember(ctx context.Context, member *etcdembed.Server) error {
 	d.member = member
 	defer member.Close()
-	err := together(ctx, d.serveOnMember, func(ctx context.Context) error {
+	err := together(ctx, d.serveOnMember, d.watchRevocation, func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-d.member.Done():
@@ -83,14 +93,36 @@ func (d controllerDaemon) runMember(ctx context.Context, member *etcdembed.Serve
 	return cmp.Or(d.member.Err(), err)
 }
 
+// watchRevocation fails once another controller says that this one is revoked. After a restore, the
+// former controllers could otherwise form a quorum of the old store, and accept writes that are then
+// lost. The restored controller is no longer one of their members, so it is enough to ask while a
+// member is unreached.
+func (d controllerDaemon) watchRevocation(ctx context.Context) error {
+	for {
+		var asking errgroup.Group
+		if len(d.member.Unreached(ctx)) > 0 {
+			for _, address := range directory.APIs(d.Config) {
+				asking.Go(func() error {
+					if _, err := d.probe(ctx, d.peers, address); cluster.CauseOf(err) == cluster.CauseRevoked {
+						return errRevoked
+					}
+					return nil
+				})
+			}
+		}
+		if err := asking.Wait(); err != nil || wait.Sleep(ctx, retryPause) != nil {
+			return err
+		}
+	}
+}
+
 // serveOnMember keeps the member running after a newer program has migrated the store. Otherwise
 // the upgrade of one machine would cost the quorum.
 func (d controllerDaemon) serveOnMember(ctx context.Context) error {
-	var db *store.DB
-	err := d.refuseWhile(ctx, cluster.CauseNoQuorum, reasonStarting, func(ctx context.Context) (err error) {
-		db, err = d.awaitStore(ctx)
-		return err
-	})
+	db, err := d.awaitStore(ctx, reasonStarting, store.ErrUnavailable, context.DeadlineExceeded)
+	if errors.Is(err, errAhead) {
+		db, err = d.awaitStore(ctx, reasonAhead, store.ErrUnavailable, context.DeadlineExceeded, errAhead)
+	}
 	if db != nil {
 		if err == nil {
 			err = d.serveOn(ctx, db)
@@ -115,31 +147,36 @@ func (d controllerDaemon) serveOn(ctx context.Context, db *store.DB) error {
 	return d.serve(ctx, listener, db, durable{db}.Run)
 }
 
-// awaitStore opens the store as soon as there is a quorum, however long that takes. It returns nil
-// if ctx ends first.
-func (d controllerDaemon) awaitStore(ctx context.Context) (*store.DB, error) {
-	for {
-		db, err := d.openOnMember(ctx)
-		switch {
-		case err == nil:
-			return db, nil
-		case ctx.Err() != nil:
-			return nil, nil
-		case !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded):
-			return nil, err
+// awaitStore opens the store, and refuses requests with the reason meanwhile. It retries after the
+// transient errors, however long that takes. It returns nil if ctx ends first.
+func (d controllerDaemon) awaitStore(ctx context.Context, reason string, transient ...error) (db *store.DB, err error) {
+	err = d.refuseWhile(ctx, cluster.CauseNoQuorum, reason, func(ctx context.Context) (err error) {
+		for {
+			if db, err = d.openOnMember(ctx); err == nil || ctx.Err() != nil {
+				return nil
+			}
+			if !slices.ContainsFunc(transient, func(target error) bool { return errors.Is(err, target) }) {
+				return err
+			}
+			d.logger.Warn("cannot open the store yet; retrying", "error", err)
+			wait.Sleep(ctx, retryPause)
 		}
-		d.logger.Warn("waiting for a quorum of the controllers", "error", err)
-		wait.Sleep(ctx, retryPause)
-	}
+	})
+	return db, err
 }
 
+// openOnMember does not let a learner migrate the store: that would leave no voter able to lead.
 func (d controllerDaemon) openOnMember(ctx context.Context) (*store.DB, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.scaled(storeTimeout))
 	defer cancel()
 	if err := d.member.Ready(ctx); err != nil {
 		return nil, err
 	}
-	return store.Open(ctx, d.member.Backend(), d.schema(d.logger), d.logger)
+	schema := d.schema(d.logger)
+	if d.member.Learner() {
+		schema.Before = func(context.Context, store.Snapshot) error { return errAhead }
+	}
+	return store.Open(ctx, d.member.Backend(), schema, d.logger)
 }
 
 // refuseWhile sends all clients elsewhere until work returns.

@@ -47,6 +47,8 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 		return about(cluster.Warning, cluster.CauseUnreachable, "the controller cannot reach another one", detail, "Check the route and the firewall")
 	case c.Report.NoScheduler && c.Task.Kind == "":
 		return about(cluster.Warning, cluster.CauseNoScheduler, "the controller cannot lead, because its scheduler does not answer", "", "Start its scheduler")
+	case c.Report.FileProblem != "":
+		return about(cluster.Warning, cluster.CauseSettings, "its cluster file is invalid, so its daemons cannot restart", c.Report.FileProblem, "Correct the file")
 	case len(c.Report.Differing) > 0 && (c.Task.Kind == "" || c.Problem != ""):
 		summary := "its settings differ from the cluster's in " + strings.Join(c.Report.Differing, ", ")
 		return about(cluster.Warning, cluster.CauseSettings, summary, c.Problem, "Bring all voters up, or correct its cluster file and restart it")

@@ -34,6 +34,7 @@ func TestControllers(t *testing.T) {
 		"one link":     {3, func(c *row) { c.Report.Unreached = []uint64{2} }, cluster.CauseUnreachable, ""},
 		"no scheduler": {3, func(c *row) { c.Report.NoScheduler = true }, cluster.CauseNoScheduler, ""},
 		"differs":      {3, func(c *row) { c.Report.Differing = []string{"web.listen"} }, cluster.CauseSettings, ""},
+		"invalid file": {3, func(c *row) { c.Report.FileProblem = "line 3" }, cluster.CauseSettings, ""},
 		"adopts":       {3, func(c *row) { c.Report.Differing, c.Task.Kind = []string{"web.listen"}, cluster.TaskAdopt }, "", ""},
 		"not promoted": {2, func(c *row) { *c = row{Role: cluster.ControllerPromoting, Problem: "late"} }, cluster.CauseFailed, ""},
 		"not erased":   {4, func(c *row) { *c = row{Role: cluster.ControllerRemoved, Demote: true} }, cluster.CauseStuck, ""},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -68,6 +69,9 @@ func (m *Manager) statuses(r store.Reader) (list []Status) {
 	}
 	leader, rows := LeaderNode(r), slices.Collect(state.Controllers.All(r))
 	for _, e := range all {
+		if e.Node == m.Self { // the leader may not have noticed its return yet
+			e.Down = time.Time{}
+		}
 		s := Status{
 			ID:            e.Node,
 			Name:          e.name(),
@@ -155,6 +159,8 @@ func (r roster) waiting(e entry) string {
 		return r.unremovable(e)
 	case e.Demote:
 		return "the leader is removing it from the store"
+	case e.Task.Kind != "" && !canRestart(e):
+		return "its cluster file is invalid: " + e.Report.FileProblem
 	case isSharing(e):
 		return "it is restarting, so that others can join its store"
 	case e.Task.Kind == cluster.TaskAdopt:
@@ -166,7 +172,7 @@ func (r roster) waiting(e entry) string {
 	case r.has(isSharing):
 		return r.where(isSharing).names() + " is restarting, so that others can join its store"
 	case e.Addresses == cluster.ControllerAddresses{}:
-		return "its launcher has not begun the promotion yet"
+		return "its launcher has not begun the promotion yet; if this lasts, its log says why"
 	case len(r.where(isLearner)) >= maxLearners:
 		return "the store takes no more learners until these vote or are demoted: " + r.where(isLearner).names()
 	}

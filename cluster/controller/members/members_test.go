@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -289,6 +290,35 @@ func TestSettingsAreAdoptedOnceWhileAllVotersAreUp(t *testing.T) {
 		w.power("c", true)
 		if w.pass(30); a.restarts != 1 || b.restarts != 1 || w.status("b").Attention.Cause != cluster.CauseSettings {
 			t.Errorf("they have restarted %d and %d times; b is %+v", a.restarts, b.restarts, w.status("b"))
+		}
+	})
+}
+
+func TestInvalidClusterFileDelaysOnlyItsOwnAdoption(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.grow("b", "c")
+		a, b := w.at("a"), w.at("b")
+		b.idle = true
+		w.changeSettings("a", "b")
+		w.pass(5)
+		b.typo = "line 3: no such key"
+		if w.pass(20); a.restarts != 1 || w.status("a").Attention != nil || w.status("b").Attention.Detail != b.typo {
+			t.Fatalf("the leader has restarted %d times; b is %+v", a.restarts, w.status("b"))
+		}
+		b.idle, b.typo = false, ""
+		if w.pass(20); b.restarts != 1 {
+			t.Errorf("after the correction, b has restarted %d times", b.restarts)
+		}
+	})
+}
+
+func TestDemotedVoterLeadsIfItsSuccessorDies(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.grow("b", "c")
+		w.must(errors.Join(w.demote("b"), w.demote("c")))
+		w.power("a", false)
+		if w.pass(10); w.row("a").Down.IsZero() || len(w.voters()) != 3 {
+			t.Errorf("nobody has noticed the death, or the voters are %v", w.voters())
 		}
 	})
 }

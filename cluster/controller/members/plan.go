@@ -242,13 +242,14 @@ func (p *planner) removeStray(all roster, strays []Member) step {
 }
 
 func isAdopting(e entry) bool { return e.Task.Kind == cluster.TaskAdopt }
+func canRestart(e entry) bool { return e.Report.FileProblem == "" }
 
 // withdrawAdoption takes back an order to restart that has become unsafe or needless.
 func (p *planner) withdrawAdoption() {
 	for i, e := range p.roster {
 		others := p.roster.without(e.Node).where(isVoter)
 		corrected := e.Problem != "" && len(e.Report.Differing) == 0
-		if isAdopting(e) && (corrected || e.Demote || len(others.where(stays, runs)) < len(others)) {
+		if isAdopting(e) && (corrected || e.Demote || !canRestart(e) || len(others.where(stays, runs)) < len(others)) {
 			p.roster[i].Task, p.roster[i].Problem, p.roster[i].Adopted = cluster.MachineTask{}, "", ""
 		}
 	}
@@ -261,7 +262,7 @@ func (p *planner) orderAdoption(all roster) {
 	if all.has(busy) || all.unsound(nil) != "" || len(all.where(isVoter, entry.Serves)) < len(all.where(isVoter)) {
 		return
 	}
-	due := all.where(entry.Serves, entry.connected, func(e entry) bool { return len(e.Report.Differing) > 0 && e.Adopted != p.settings })
+	due := all.where(entry.Serves, entry.connected, canRestart, func(e entry) bool { return len(e.Report.Differing) > 0 && e.Adopted != p.settings })
 	if others := due.without(p.self); len(others) > 0 {
 		due = others
 	}

@@ -54,7 +54,7 @@ func bounded(r cluster.ControllerReport) cluster.ControllerReport {
 		return kept
 	}
 	r.Version, r.Cause, r.Reason = state.Clip(r.Version), cluster.Cause(state.Clip(string(r.Cause))), state.Clip(r.Reason)
-	r.Identities, r.Differing = texts(r.Identities), texts(r.Differing)
+	r.Identities, r.Differing, r.FileProblem = texts(r.Identities), texts(r.Differing), state.Clip(r.FileProblem)
 	r.Unreached = slices.Sorted(slices.Values(r.Unreached[:min(len(r.Unreached), maxListed)]))
 	return r
 }

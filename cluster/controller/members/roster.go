@@ -94,15 +94,13 @@ func (r roster) names() string {
 }
 
 // Stands reports whether a node's controller may lead. A voter that is being demoted does so only
-// while no other one can.
-func Stands(r store.Reader, node string) bool {
+// while no other one can. Without a leader no row records a death, so the caller passes the members
+// that it cannot reach.
+func Stands(r store.Reader, node string, unreached []uint64) bool {
 	all := load(r)
-	return len(all) == 0 || all.stands(node)
-}
-
-func (r roster) stands(node string) bool {
-	e, _ := r.find(node)
-	return isVoter(e) && (stays(e) || !r.has(isVoter, stays, canLead))
+	e, _ := all.find(node)
+	reached := func(other entry) bool { return !slices.Contains(unreached, other.Member) }
+	return len(all) == 0 || isVoter(e) && (stays(e) || !all.has(isVoter, stays, canLead, reached))
 }
 
 // LeaderNode returns the id of the leader's node. It is empty if there is no leader, or no node was

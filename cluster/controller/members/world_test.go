@@ -33,7 +33,8 @@ type machine struct {
 	restarts  int
 	missing   int // images
 	differs   bool
-	stubborn  bool // it differs even after it has adopted the settings
+	typo      string // in its cluster file
+	stubborn  bool   // it differs even after it has adopted the settings
 }
 
 // world is a cluster with a real Manager on each machine, and a model of the store's membership
@@ -190,11 +191,7 @@ func (w *world) probe(_ context.Context, address string) (cluster.ControllerRepo
 		return cluster.ControllerReport{}, cluster.ErrUnavailable
 	}
 	report := cluster.ControllerReport{Node: m.name, Version: version, Member: m.member, MissingImages: m.missing, Identities: []string{"controller-" + m.name}}
-	for _, other := range w.members {
-		if !w.reaches(m, other.ID) {
-			report.Unreached = append(report.Unreached, other.ID)
-		}
-	}
+	report.Unreached, report.FileProblem = w.unreached(m), m.typo
 	if !w.hasQuorum(m) {
 		report.Cause, report.Reason = cluster.CauseNoQuorum, "no quorum"
 	}
@@ -202,6 +199,15 @@ func (w *world) probe(_ context.Context, address string) (cluster.ControllerRepo
 		report.Differing = []string{"scheduler.placement"}
 	}
 	return report, nil
+}
+
+func (w *world) unreached(m *machine) (ids []uint64) {
+	for _, other := range w.members {
+		if !w.reaches(m, other.ID) {
+			ids = append(ids, other.ID)
+		}
+	}
+	return ids
 }
 
 // raft is the membership as one machine has it.
@@ -261,7 +267,9 @@ func (r raft) changed() error {
 
 // elect keeps or finds a leader; false if there can be none.
 func (w *world) elect() bool {
-	able := func(m *machine) bool { return w.votes(m) && w.hasQuorum(m) && Stands(w.db.Latest(), m.name) }
+	able := func(m *machine) bool {
+		return w.votes(m) && w.hasQuorum(m) && Stands(w.db.Latest(), m.name, w.unreached(m))
+	}
 	if w.round != nil && able(w.leader) {
 		return true
 	}

@@ -71,6 +71,9 @@ func (s *Server) voters() (ids []uint64) {
 	return ids
 }
 
+// Learner reports whether this member has no vote, as far as it has applied the log.
+func (s *Server) Learner() bool { return !slices.Contains(s.voters(), s.ID()) }
+
 // Members returns the members in order of their ids. It needs a quorum.
 func (s *Server) Members(ctx context.Context) ([]Member, error) {
 	if m := s.member; m != nil {
