@@ -21,7 +21,8 @@ const (
 type Controller struct {
 	Node string         `json:"node"`
 	Role ControllerRole `json:"role"`
-	// Since is when an operator last promoted it, until it votes or is removed; then when that was.
+	// Since is the time of its last promotion by an operator or, once it has become a voter or been
+	// removed, the time of that change.
 	Since time.Time `json:"since"`
 	// Ticket identifies the promotion, so that a machine never reuses the store of an earlier one.
 	// It is empty for the controller that the cluster had before.
@@ -29,22 +30,22 @@ type Controller struct {
 	Demote    bool                `json:"demote,omitempty"` // an operator wants it removed
 	Addresses ControllerAddresses `json:"addresses,omitzero"`
 	Member    uint64              `json:"member,omitempty"` // its id in the store; zero if it has none
-	Task      MachineTask         `json:"task,omitzero"`    // what its machine has to do
+	Task      MachineTask         `json:"task,omitzero"`    // the pending task of its machine
 	// Problem is why its task or its promotion has failed.
 	Problem string `json:"problem,omitempty"`
 	// Adopted identifies the settings that it was last told to adopt, so that it restarts only once
 	// for them.
 	Adopted string `json:"adopted,omitempty"`
-	// Down is since when it has not answered the leader; zero while it does.
+	// Down is the time at which it stopped answering the leader; zero while it answers.
 	Down   time.Time        `json:"down,omitzero"`
 	Report ControllerReport `json:"report,omitzero"` // its last answer
 }
 
-// Serves reports whether it answered requests when the leader last asked.
+// Serves reports whether the controller was serving requests at the leader's last probe.
 func (c Controller) Serves() bool { return c.MemberRuns() && c.Report.Cause == "" }
 
-// MemberRuns reports whether its member was part of the store's majority when the leader last
-// asked. That of an outdated controller is.
+// MemberRuns reports whether the controller's store member was part of the majority at the leader's
+// last probe. This includes an outdated controller, which serves no requests.
 func (c Controller) MemberRuns() bool {
 	return c.Down.IsZero() && c.Member != 0 && c.Report.Member == c.Member && c.Report.Cause != CauseNoQuorum && c.Report.Cause != CauseStoreDisk
 }
@@ -74,7 +75,7 @@ const (
 	TaskErase MachineTaskKind = "erase" // stop being a controller
 )
 
-// ControllerReport is what a controller says about itself when the leader asks.
+// ControllerReport is a controller's answer to the leader's probe.
 type ControllerReport struct {
 	Node    string `json:"node"`
 	Version string `json:"version"`

@@ -93,7 +93,8 @@ func (c *Client) drain(l *link, ended <-chan error) {
 	<-ended
 }
 
-// attempt is one try at one address: TCP and TLS in secure, and then hello and welcome in greet.
+// attempt is one connection attempt to one address. secure does the TCP and TLS handshakes, and
+// greet then exchanges hello and welcome.
 type attempt struct {
 	to       *target
 	own      *tls.Certificate
@@ -153,7 +154,7 @@ func (c *Client) secure(ctx context.Context, a *attempt) {
 	a.err = a.link.secured(conn, a.own.Leaf)
 }
 
-// greet ends an attempt. The connection that it returns is attached to the session.
+// greet completes an attempt, and returns the connection attached to the session.
 func (c *Client) greet(ctx context.Context, a *attempt) (*link, error) {
 	l, err := a.link, a.err
 	if l == nil {
@@ -165,7 +166,7 @@ func (c *Client) greet(ctx context.Context, a *attempt) (*link, error) {
 		late := make(chan struct{})
 		stop := context.AfterFunc(ctx, func() { l.raw.SetDeadline(time.Unix(1, 0)); close(late) })
 		err = c.shakeHands(l)
-		if !stop() && err == nil { // only this process was late: both sides have the connection
+		if !stop() && err == nil { // the deadline passed, but the handshake succeeded on both sides
 			<-late
 			err = l.established()
 		}

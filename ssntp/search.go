@@ -53,7 +53,7 @@ func (c *Client) search(ctx context.Context) (*link, error) {
 				return l, err
 			}
 			limit := c.limits.RetryMax
-			if a.link == nil && len(all) > 1 { // this cost no server anything, and a standby may take over
+			if a.link == nil && len(all) > 1 { // a failed dial costs no server anything; retry sooner to find a standby
 				limit /= 3
 			}
 			a.to.busy, a.to.problem, a.to.due = false, err, time.Now().Add(a.to.wait.next(limit))
@@ -70,7 +70,8 @@ func (c *Client) search(ctx context.Context) (*link, error) {
 	}
 }
 
-// race takes an attempt through the TLS handshake, and hands it over unless the search has ended.
+// race runs an attempt's TLS handshake, and sends the attempt on secured unless the search has
+// ended.
 func (c *Client) race(ctx context.Context, a *attempt, secured chan<- *attempt) {
 	c.secure(ctx, a)
 	select {
@@ -82,7 +83,7 @@ func (c *Client) race(ctx context.Context, a *attempt, secured chan<- *attempt) 
 	}
 }
 
-// addresses are those of the configuration, with the last working one first. They may repeat.
+// addresses returns the configured addresses, the last working one first. There may be duplicates.
 func (c *Client) addresses() []string {
 	all := c.config.Addresses
 	if c.config.More != nil {

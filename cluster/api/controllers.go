@@ -52,7 +52,7 @@ type TaskProgress struct {
 	Problem   string                      `json:"problem,omitempty"` // why this attempt has failed
 }
 
-// TaskOrder has what a machine needs for its task.
+// TaskOrder holds the data that a machine needs to carry out its task.
 type TaskOrder struct {
 	// Kind is empty if the machine has no task with that id.
 	Kind cluster.MachineTaskKind `json:"kind,omitempty"`

@@ -7,8 +7,8 @@ type Self struct {
 	Node
 	// the user data that would be lost with the node, for people; nil from an older controller
 	LocalData []string `json:"local_data"`
-	// Membership is not empty while the machine's controller is a member of a replicated store, and
-	// says what its demotion is waiting for. A leaving machine keeps its daemons running.
+	// Membership explains why the machine's controller is still a member of a replicated store; it
+	// is empty otherwise. A leaving machine keeps its daemons running until it is empty.
 	Membership string `json:"membership,omitempty"`
 }
 

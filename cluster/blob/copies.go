@@ -41,8 +41,9 @@ func (s *Store) List(ctx context.Context) (digests map[string]bool, unfinished [
 	return digests, unfinished, cluster.Wrap(errors.Join(err, failed), "list the contents of images")
 }
 
-// CompleteCopy makes a blob of a copy, which is an upload whose id is its digest. Another store has
-// checked the format. On ErrInvalid the content has a different digest, and is discarded.
+// CompleteCopy turns a finished copy into a blob. A copy is an upload whose id is its digest; the
+// source store has already checked its format. If the digest does not match, CompleteCopy discards
+// the content and returns ErrInvalid.
 func (s *Store) CompleteCopy(ctx context.Context, digest string) error {
 	leave, err := s.enter(digest, 0)
 	if err != nil {

@@ -57,7 +57,13 @@ func init() {
 // putVoter records a node's controller, which is up unless down is set.
 func (w *world) putVoter(node string, member uint64, down time.Time) {
 	w.t.Helper()
-	row := cluster.Controller{Node: node, Role: cluster.ControllerVoter, Member: member, Down: down, Report: cluster.ControllerReport{Node: node, Member: member}}
+	row := cluster.Controller{
+		Node:   node,
+		Role:   cluster.ControllerVoter,
+		Member: member,
+		Down:   down,
+		Report: cluster.ControllerReport{Node: node, Member: member},
+	}
 	if _, err := w.db.Update(w.ctx, func(tx store.Tx) error { return state.Controllers.Put(tx, row) }); err != nil {
 		w.t.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func (c *Controller) UploadImage(ctx context.Context, scope, ref string, offset 
 	return image, err
 }
 
-// awaitsCopy reports whether this controller has all of an upload that is not active yet.
+// awaitsCopy reports whether this controller holds a complete upload that is not active yet.
 func awaitsCopy(image cluster.Image, blobs Blobs, mirror Mirror) bool {
 	return mirror != nil && image.Holder != "" && blobs.Has(image.Digest)
 }
@@ -73,7 +73,8 @@ func awaitActive(ctx context.Context, db store.Store, image cluster.Image) (clus
 			return now, nil
 		}
 	}
-	return image, fmt.Errorf("image %q: %w: its content is still being copied to a second controller; wait until it is active", image.Name, cluster.ErrUnavailable)
+	return image, fmt.Errorf("image %q: %w: its content is still being copied to a second controller; wait until it is active",
+		image.Name, cluster.ErrUnavailable)
 }
 
 // failedUpload explains a failed upload. If another client has deleted or completed the image

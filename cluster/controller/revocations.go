@@ -64,7 +64,8 @@ func (c *Controller) shareRevocations(ctx context.Context) (stored []byte, err e
 	return stored, state.Classify(err)
 }
 
-// exchangeRevocations takes the store's list, and replaces it if the merged one is newer.
+// exchangeRevocations merges the stored list into this controller's, and stores the result if it is
+// newer.
 func exchangeRevocations(ctx context.Context, db store.Store, own Revocations, merge func() error) (stored []byte, err error) {
 	stored = storedRevocations(db.Latest())
 	var bad error

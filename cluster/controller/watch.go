@@ -92,7 +92,8 @@ func ChangeKinds() (kinds []ChangeKind) {
 // the list had already.
 func (c *Controller) Watch(ctx context.Context, scope string, kinds ...ChangeKind) <-chan Change {
 	wanted := func(kind ChangeKind) bool {
-		return len(kinds) == 0 && !slices.Contains([]ChangeKind{ChangeAudit, ChangeRoute, ChangeIngress, ChangeController}, kind) || slices.Contains(kinds, kind)
+		return len(kinds) == 0 && !slices.Contains([]ChangeKind{ChangeAudit, ChangeRoute, ChangeIngress, ChangeController}, kind) ||
+			slices.Contains(kinds, kind)
 	}
 	chosen := slices.DeleteFunc(sources(), func(s source) bool { return !wanted(s.kind) })
 	options := store.WatchOptions{Owners: state.Owners(scope)}

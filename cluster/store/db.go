@@ -171,7 +171,7 @@ func (db *DB) Snapshot(ctx context.Context) (Snapshot, error) {
 // Done is closed when the store is closed or has failed for good.
 func (db *DB) Done() <-chan struct{} { return db.ctx.Done() }
 
-// Err says why the store is done; nil as long as it is not. It wraps ErrClosed.
+// Err returns nil until Done is closed, and then the reason, which wraps ErrClosed.
 func (db *DB) Err() error {
 	if db.ctx.Err() == nil {
 		return nil

@@ -151,7 +151,7 @@ func (s Schema) migrate(ctx context.Context, b Backend, rows []RawRow, read Revi
 		}
 	}
 	if replicated(b) && !announced && stored.Number < s.latest().Number {
-		// That was only a trial, so that a migration that fails stops no other program.
+		// The run above was a dry run, so that a failing migration does not stop older programs.
 		stored.Next = s.latest().Number
 		return false, putSchema(ctx, b, stored, revision)
 	}

@@ -47,7 +47,8 @@ func remove(mapping *yaml.Node, path string) bool {
 	return true
 }
 
-// Set is Merge of values that are given by paths such as a.b, in the order of the paths.
+// Set is like Merge, but takes values by paths such as a.b. It merges them in the order of the
+// paths.
 func Set(text string, values map[string]any) (string, error) {
 	for _, path := range slices.Sorted(maps.Keys(values)) {
 		value := values[path]

@@ -11,8 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// activateUploads activates the stored uploads that need not wait any longer. It returns when the
-// wait of the next one ends.
+// activateUploads activates the stored uploads that need not wait any longer. It returns the time
+// at which the next upload's wait ends.
 func (m *Mirror) activateUploads(ctx context.Context, view store.Reader, stored map[string]bool) (due time.Time, err error) {
 	alone := !slices.ContainsFunc(m.peers(view, ""), func(p peer) bool { return p.up })
 	var ready []cluster.Image

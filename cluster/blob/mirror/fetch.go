@@ -16,8 +16,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-// urgency orders copies. Its value is also their bound: a copy starts only while fewer are running,
-// so that none waits for a long one that is less urgent.
+// urgency is the priority of a copy, and also its concurrency limit: a copy starts only while fewer
+// copies than its urgency are running, so that long, less urgent copies cannot block it.
 type urgency int
 
 const (
@@ -28,8 +28,8 @@ const (
 
 // copyState is the state of a missing content.
 type copyState struct {
-	image     cluster.Image // that has it, preferably one with a Holder
-	peers     []peer        // to ask; a change ends the pause
+	image     cluster.Image // an image with this content, preferably one with a Holder
+	peers     []peer        // the sources to try; a change ends the pause
 	requested bool
 	running   bool
 	pause     time.Duration // after the last failure
@@ -46,7 +46,7 @@ func (c *copyState) urgency() urgency {
 	return routine
 }
 
-// startCopies starts the most urgent copies. It returns when the next pause ends.
+// startCopies starts the most urgent copies. It returns the time of the next retry.
 func (m *Mirror) startCopies(ctx context.Context, view store.Reader, stored map[string]bool, group *sync.WaitGroup) (due time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,7 +74,7 @@ func (m *Mirror) startCopies(ctx context.Context, view store.Reader, stored map[
 	return due
 }
 
-// updateCopies makes m.copies the missing contents, and those still being copied. m.mu is held.
+// updateCopies updates m.copies to hold only missing contents and running copies. m.mu is held.
 func (m *Mirror) updateCopies(view store.Reader, stored map[string]bool) {
 	missing := map[string]cluster.Image{}
 	for image := range state.Images.All(view) {

@@ -29,12 +29,12 @@ import (
 // Times at a scale of 1.
 const (
 	silence    = 10 * time.Second // after which a request to another controller fails
-	patience   = 20 * time.Second // of a holder whose upload nobody reads; longer than silence
+	patience   = 20 * time.Second // how long a holder waits for a peer to read its upload; exceeds silence
 	firstPause = time.Second      // after a failure; it doubles with each failure of a copy
 	lastPause  = time.Minute
 )
 
-// Mirror is one controller's part in keeping the contents. Many goroutines may use it.
+// Mirror replicates image contents to and from one controller. It is safe for concurrent use.
 type Mirror struct {
 	Store     store.Store
 	Blobs     *blob.Store
@@ -99,7 +99,8 @@ func (m *Mirror) Run(ctx context.Context) error {
 	}
 }
 
-// round returns when it is due again even if nothing changes, or the zero time.
+// round runs one pass. It returns the time at which the next is due even if nothing changes, or the
+// zero time.
 func (m *Mirror) round(ctx context.Context, running *sync.WaitGroup) (due time.Time, err error) {
 	view := m.Store.Latest() // before the list, so that no sweep removes a listed blob that it needs
 	stored, unfinished, err := m.Blobs.List(ctx)

@@ -62,7 +62,7 @@ func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, observed{content, func() { m.noteRead(digest) }})
 }
 
-// observed reports each read.
+// observed is a reader that reports each read to a callback.
 type observed struct {
 	io.ReadSeeker
 	note func()

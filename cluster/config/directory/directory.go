@@ -61,8 +61,8 @@ func Save(c config.Cluster, apis, schedulers []string) error {
 	return nil
 }
 
-// write differs from statefile.Write in that unprivileged daemons can read the file, and that two
-// processes may write it at once.
+// write is like statefile.Write, but unprivileged daemons can read the file, and two processes may
+// write it concurrently.
 func write(name string, l learned) error {
 	file, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+"-*")
 	if err != nil {

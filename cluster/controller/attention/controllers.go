@@ -10,7 +10,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Controller decides about one of all controllers. Its node is zero if that was deleted.
+// Controller returns the concern about controller c, or nil. n is its node, or zero if the node was
+// deleted; all lists every controller.
 func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) *cluster.Concern {
 	name := cmp.Or(n.Hostname, c.Node)
 	about := func(severity cluster.Severity, cause cluster.Cause, summary, detail, advice string) *cluster.Concern {
@@ -23,7 +24,8 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 	})
 	switch {
 	case c.Role == cluster.ControllerRemoved && c.Problem != "":
-		return about(cluster.Warning, cluster.CauseFailed, "the demoted controller cannot erase the CA's key", c.Problem, "Remove the cause, and demote it again")
+		return about(cluster.Warning, cluster.CauseFailed, "the demoted controller cannot erase the CA's key",
+			c.Problem, "Remove the cause, and demote it again")
 	case c.Role == cluster.ControllerRemoved && n.State == cluster.NodeMissing:
 		return about(cluster.Warning, cluster.CauseStuck, "the demoted controller may still have the CA's key", "", "Bring its node back, or delete the node")
 	case c.Demote:
@@ -37,7 +39,8 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 	case !c.Down.IsZero():
 		return about(cluster.Error, cluster.CauseControllerDown, "the controller does not answer", "", "Bring it back, or promote another node and demote it")
 	case c.Report.Cause == cluster.CauseStoreDisk:
-		return about(cluster.Error, c.Report.Cause, "the controller has stopped, because its disk is full", c.Report.Reason, "Free some space; it then recovers by itself")
+		return about(cluster.Error, c.Report.Cause, "the controller has stopped, because its disk is full",
+			c.Report.Reason, "Free some space; it then recovers by itself")
 	case c.Report.Cause == cluster.CauseOutdated:
 		return about(cluster.Warning, c.Report.Cause, "the controller is too old for the store", c.Report.Reason, "Upgrade it")
 	case c.Report.Cause != "":
@@ -48,7 +51,8 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 	case c.Report.NoScheduler && c.Task.Kind == "":
 		return about(cluster.Warning, cluster.CauseNoScheduler, "the controller cannot lead, because its scheduler does not answer", "", "Start its scheduler")
 	case c.Report.FileProblem != "":
-		return about(cluster.Warning, cluster.CauseSettings, "its cluster file is invalid, so its daemons cannot restart", c.Report.FileProblem, "Correct the file")
+		return about(cluster.Warning, cluster.CauseSettings, "its cluster file is invalid, so its daemons cannot restart",
+			c.Report.FileProblem, "Correct the file")
 	case len(c.Report.Differing) > 0 && (c.Task.Kind == "" || c.Problem != ""):
 		summary := "its settings differ from the cluster's in " + strings.Join(c.Report.Differing, ", ")
 		return about(cluster.Warning, cluster.CauseSettings, summary, c.Problem, "Bring all voters up, or correct its cluster file and restart it")
@@ -56,7 +60,7 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 	return nil
 }
 
-// Quorum decides about the voters among all controllers.
+// Quorum returns the concern about the cluster's voters, or nil.
 func Quorum(all []cluster.Controller) *cluster.Concern {
 	voters, running, changing := 0, 0, false
 	for _, c := range all {
@@ -80,7 +84,8 @@ func Quorum(all []cluster.Controller) *cluster.Concern {
 	case voters == 2:
 		return warn(cluster.CauseEvenVoters, "with 2 voters, the failure of either stops the API", "Promote another node, or demote one")
 	case voters > 0 && voters%2 == 0:
-		return warn(cluster.CauseEvenVoters, fmt.Sprintf("%d voters tolerate no more failures than %d", voters, voters-1), "Promote another node, or demote one")
+		return warn(cluster.CauseEvenVoters, fmt.Sprintf("%d voters tolerate no more failures than %d", voters, voters-1),
+			"Promote another node, or demote one")
 	}
 	return nil
 }

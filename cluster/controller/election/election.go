@@ -45,8 +45,8 @@ type Election struct {
 	Name   string  // of this controller, for people; not empty
 	Scale  float64 // multiplies all times; 0 is 1
 	Logger *slog.Logger
-	// Eligible reports whether this controller may lead; nil means always. One that may not neither
-	// stands nor stays in office.
+	// Eligible reports whether this controller may lead; nil means always. An ineligible controller
+	// does not campaign, and resigns if it is the leader.
 	Eligible func() bool
 }
 

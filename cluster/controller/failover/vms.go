@@ -29,7 +29,7 @@ type mover struct {
 	env    loop.Env
 	paused bool              // most nodes were missing in the last round
 	since  time.Time         // when the loop began, or the last pause ended
-	told   map[string]string // the obstacle in the last event, by instance
+	told   map[string]string // the last obstacle reported in an event, by instance id
 }
 
 func newMover(env loop.Env, now time.Time) *mover {
@@ -37,8 +37,8 @@ func newMover(env loop.Env, now time.Time) *mover {
 	return &mover{env: env, since: now}
 }
 
-// round moves the VMs that can leave, and says why the others cannot. It returns when it is due
-// again.
+// round fails over the VMs that can move, and reports why the others cannot. It returns the time at
+// which the next round is due, or the zero time.
 func (m *mover) round(ctx context.Context, now time.Time) (again time.Time, err error) {
 	view := m.env.Store.Latest()
 	paused := state.MostNodesMissing(view)
@@ -77,7 +77,8 @@ func (m *mover) needsStep(r store.Reader, i cluster.Instance) bool {
 	return obstacle == "" || obstacle != m.told[i.ID]
 }
 
-// advance takes the next step of some VMs. It decides again inside the transaction.
+// advance fails over each of the given VMs, or records an event if a new obstacle blocks it. It
+// rechecks each VM inside the transaction.
 func (m *mover) advance(ctx context.Context, ids []string) error {
 	var obstacles map[string]string
 	_, err := m.env.Store.Update(ctx, func(tx store.Tx) error {

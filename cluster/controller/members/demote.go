@@ -44,7 +44,7 @@ func (r roster) demote(tx store.Tx, e entry) error {
 	return errors.Join(state.Controllers.Put(tx, e.Controller), state.PutEvent(tx, event(e, cluster.Info, "ControllerDemoting", "is being demoted")))
 }
 
-// checkDemotion returns an error unless the controllers that stay can do without one.
+// checkDemotion returns an error if the remaining controllers cannot do without e.
 func (r roster) checkDemotion(e entry) error {
 	voters := r.without(e.Node).where(isVoter, stays)
 	var err error
@@ -86,13 +86,14 @@ func CheckRelease(r store.Reader, node string) error {
 // token does not entitle it to demote a controller that is still up.
 func CheckReplace(r store.Reader, node string) error {
 	if e, _ := load(r).find(node); isMember(e) && stays(e) && e.Down.IsZero() {
-		return fmt.Errorf("node %q: %w", e.name(), state.Conflictf("its controller is still up; run `ciao demote node` first, or choose another name with --name"))
+		return fmt.Errorf("node %q: %w", e.name(),
+			state.Conflictf("its controller is still up; run `ciao demote node` first, or choose another name with --name"))
 	}
 	return CheckRelease(r, node)
 }
 
-// Membership says why a node's machine has to keep its controller running. It is empty unless that
-// is a member of a replicated store.
+// Membership returns the reason why a node must keep its controller running. It is empty unless
+// that controller is a member of a replicated store.
 func Membership(r store.Reader, node string) string {
 	all := load(r)
 	if e, _ := all.find(node); isMember(e) {

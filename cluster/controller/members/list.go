@@ -102,7 +102,16 @@ func (m *Manager) statuses(r store.Reader) (list []Status) {
 func (m *Manager) unrecorded(r store.Reader) []Status {
 	own := m.lone(r)
 	external := errors.Is(m.Unfit, ErrExternalStore)
-	list := []Status{{ID: own.Node, Name: own.name(), Role: own.Role, Leader: !external, Up: true, Address: own.Addresses.API, Version: m.Version, Differing: []string{}}}
+	list := []Status{{
+		ID:        own.Node,
+		Name:      own.name(),
+		Role:      own.Role,
+		Leader:    !external,
+		Up:        true,
+		Address:   own.Addresses.API,
+		Version:   m.Version,
+		Differing: []string{},
+	}}
 	if !external {
 		return list
 	}
@@ -115,7 +124,13 @@ func (m *Manager) unrecorded(r store.Reader) []Status {
 			return s.Address == office.Holder || s.Address == "" && hostOf(office.Holder) == ""
 		})
 		if at < 0 {
-			other := Status{Name: cmp.Or(hostOf(office.Holder), office.Holder), Role: cluster.ControllerVoter, Up: true, Address: office.Holder, Differing: []string{}}
+			other := Status{
+				Name:      cmp.Or(hostOf(office.Holder), office.Holder),
+				Role:      cluster.ControllerVoter,
+				Up:        true,
+				Address:   office.Holder,
+				Differing: []string{},
+			}
 			at, list = len(list), append(list, other)
 		}
 		list[at].Leader = list[at].Leader || office.Key == state.Leader
@@ -134,14 +149,15 @@ func (r roster) failure(e entry) string {
 	return ""
 }
 
-// partners are the other controllers that are on their way to a vote.
+// partners returns the other controllers that are in the process of becoming voters.
 func (r roster) partners(e entry) roster {
 	return r.without(e.Node).where(stays, func(other entry) bool {
 		return r.failure(other) == "" && other.Down.IsZero() && (isLearner(other) || isJoining(other))
 	})
 }
 
-// onStandby reports whether a learner will get no vote until an operator does something else.
+// onStandby reports whether a ready learner will remain a learner until an operator promotes or
+// demotes another node.
 func (r roster) onStandby(e entry) bool {
 	return isLearner(e) && stays(e) && r.unready(e) == "" && (r.wanted() == 0 || r.wanted() > 1+len(r.partners(e)))
 }

@@ -62,7 +62,7 @@ type Raft interface {
 	Remove(ctx context.Context, id uint64) error
 }
 
-// Manager has the use cases, which any controller serves, and the leader's loop.
+// Manager implements the use cases, which any controller serves, and the leader's loop.
 type Manager struct {
 	Store     store.Store
 	Self      string // id of this machine's node; it may be empty
@@ -70,7 +70,8 @@ type Manager struct {
 	Addresses cluster.ControllerAddresses
 	TimeScale float64 // zero is 1
 
-	// Unfit is why no node can be promoted; nil if they can. With it, the fields below are unused.
+	// Unfit is the reason why no node can be promoted, or nil. If it is set, the fields below are
+	// unused.
 	Unfit error
 	// Raft is nil until this controller has restarted to share its store.
 	Raft Raft
@@ -94,7 +95,7 @@ func (m *Manager) update(ctx context.Context, change func(store.Tx) error) error
 	return state.Classify(err)
 }
 
-// ownRow is the row of a controller that has been the only one.
+// ownRow returns the initial row of a controller that has so far run alone.
 func (m *Manager) ownRow() cluster.Controller {
 	row := cluster.Controller{Node: m.Self, Role: cluster.ControllerVoter, Since: time.Now().UTC(), Addresses: m.Addresses}
 	if m.Raft != nil {
@@ -125,8 +126,8 @@ func (m *Manager) Announce(ctx context.Context) error {
 	})
 }
 
-// expired reports whether a promotion is too old. So is one from the future, which a clock that was
-// set back would otherwise keep open.
+// expired reports whether a promotion is too old. A promotion dated in the future also counts as
+// expired, so that setting the clock back cannot keep it open.
 func expired(c cluster.Controller, now time.Time, window time.Duration) bool {
 	return now.Sub(c.Since).Abs() >= window
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// facts are all that a plan depends on.
+// facts holds all inputs of a plan.
 type facts struct {
 	roster   roster
 	self     string   // the leader's node
@@ -44,7 +44,8 @@ type decision struct {
 	rows   []cluster.Controller // those that change
 	events []cluster.Event
 	step   step
-	// lone says that the leader's row goes, because it has failed to share its store, and need not.
+	// lone means that the leader's row is deleted: it has failed to share its store, and no other
+	// controller is waiting to join.
 	lone bool
 }
 
@@ -101,7 +102,8 @@ func (p *planner) strays() []Member {
 	})
 }
 
-// followMember records the steps that this leader or an earlier one has taken.
+// followMember updates a row to match the store's membership, which this leader or an earlier one
+// may have changed.
 func (p *planner) followMember(e *entry) {
 	if p.selfID == 0 {
 		return
@@ -144,14 +146,16 @@ func (p *planner) whyLate(e entry) string {
 	return "it did not come up within " + p.window.String() + ": " + cmp.Or(p.roster.failure(e), p.roster.waiting(e))
 }
 
-// retire records that a demoted controller is no member. [Manager.dismiss] continues from there.
+// retire records that a demoted controller has left the store. [Manager.dismiss] finishes the
+// demotion.
 func (p *planner) retire(e *entry) {
 	e.Role, e.Since, e.Member, e.Task, e.Problem = cluster.ControllerRemoved, p.now.UTC(), 0, cluster.MachineTask{}, ""
 	e.Down, e.Report = time.Time{}, cluster.ControllerReport{Identities: e.Report.Identities}
 	p.tell(e, cluster.Info, "ControllerDemoted", "was demoted")
 }
 
-// followProbe records a report that was given twice, and a silence that has lasted.
+// followProbe records a report once two consecutive probes agree, and marks a controller as down
+// after a sustained silence.
 func (p *planner) followProbe(e *entry) {
 	if !isMember(*e) {
 		return
@@ -244,7 +248,7 @@ func (p *planner) removeStray(all roster, strays []Member) step {
 func isAdopting(e entry) bool { return e.Task.Kind == cluster.TaskAdopt }
 func canRestart(e entry) bool { return e.Report.FileProblem == "" }
 
-// withdrawAdoption takes back an order to restart that has become unsafe or needless.
+// withdrawAdoption cancels an adoption task whose restart has become unsafe or unnecessary.
 func (p *planner) withdrawAdoption() {
 	for i, e := range p.roster {
 		others := p.roster.without(e.Node).where(isVoter)

@@ -21,7 +21,7 @@ const (
 // maxListed bounds each list of a report.
 const maxListed = 64
 
-// observation is what the leader has heard from a member in this term.
+// observation holds the results of the leader's probes of one member in this term.
 type observation struct {
 	report cluster.ControllerReport // the last answer
 	steady bool                     // the last two probes had that answer

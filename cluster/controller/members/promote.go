@@ -117,7 +117,8 @@ func (m *Manager) promote(tx store.Tx, n cluster.Node) error {
 	return errors.Join(state.Claims.Put(tx, claim), state.Controllers.Put(tx, e.Controller), state.PutEvent(tx, news))
 }
 
-// share tells a lone controller to restart so that others can join its store, or to try that again.
+// share gives a lone controller the task of restarting so that others can join its store, or
+// retries that task.
 func (m *Manager) share(tx store.Tx) error {
 	row, err := state.Controllers.Get(tx, m.Self)
 	sharing := row.Task.Kind == cluster.TaskShare

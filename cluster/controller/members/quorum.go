@@ -13,7 +13,8 @@ func majority(voters int) int { return voters/2 + 1 }
 func runs(e entry) bool    { return e.MemberRuns() }
 func stopped(e entry) bool { return !e.MemberRuns() }
 
-// gap says which of two members cannot connect to the other.
+// gap describes a failed connection between two members, in either direction; empty if there is
+// none.
 func gap(a, b entry) string {
 	for _, pair := range [][2]entry{{a, b}, {b, a}} {
 		if from, to := pair[0], pair[1]; slices.Contains(from.Report.Unreached, to.Member) {
@@ -33,7 +34,7 @@ func (r roster) gapTo(e entry) string {
 	return ""
 }
 
-// unready returns the obstacle to a learner's vote that lies with the learner.
+// unready returns the reason why a learner is not ready to vote; empty if it is ready.
 func (r roster) unready(learner entry) string {
 	switch {
 	case isJoining(learner):
@@ -53,8 +54,8 @@ func (r roster) candidates() roster {
 	return r.where(isLearner, stays, func(e entry) bool { return r.unready(e) == "" })
 }
 
-// wanted is how many more votes make the number of the voters that stay odd again; zero if there
-// are enough.
+// wanted returns how many learners must become voters to reach the next odd number of voters, not
+// counting those being demoted. It is zero once there are maxVoters.
 func (r roster) wanted() int {
 	if staying := len(r.where(isVoter, stays)); staying < maxVoters {
 		return 1 + staying%2
@@ -62,7 +63,7 @@ func (r roster) wanted() int {
 	return 0
 }
 
-// unsound returns the obstacle to giving votes to learners that are ready.
+// unsound returns the reason why ready learners cannot safely become voters; empty if they can.
 func (r roster) unsound(learners roster) string {
 	voters := r.where(isVoter)
 	if down := voters.where(stopped); len(down) > 0 {
@@ -94,7 +95,8 @@ func (r roster) holdsQuorum(total int) bool {
 	})
 }
 
-// costsQuorum returns the obstacle to leaving the store to these voters.
+// costsQuorum returns the reason why the voters in r would have no quorum on their own; empty if
+// they would have one.
 func (r roster) costsQuorum() string {
 	running := r.where(runs)
 	switch {

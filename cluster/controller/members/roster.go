@@ -93,9 +93,9 @@ func (r roster) names() string {
 	return strings.Join(names, ", ")
 }
 
-// Stands reports whether a node's controller may lead. A voter that is being demoted does so only
-// while no other one can. Without a leader no row records a death, so the caller passes the members
-// that it cannot reach.
+// Stands reports whether a node's controller may lead. A voter that is being demoted may lead only
+// if no other voter can. Failures are not recorded while there is no leader, so the caller passes
+// the members that it cannot reach.
 func Stands(r store.Reader, node string, unreached []uint64) bool {
 	all := load(r)
 	e, _ := all.find(node)
@@ -117,8 +117,8 @@ func LeaderNode(r store.Reader) string {
 	return voters[0].Node
 }
 
-// Addresses returns those of the learners and voters, the leader's first. It returns nil if no node
-// was ever promoted.
+// Addresses returns the addresses of the learners and voters, the leader's first. It returns nil if
+// no node was ever promoted.
 func Addresses(r store.Reader) (all []cluster.ControllerAddresses) {
 	leader := LeaderNode(r)
 	for row := range state.Controllers.All(r) {

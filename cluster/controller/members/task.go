@@ -66,7 +66,8 @@ func (m *Manager) Task(ctx context.Context, node string, p api.TaskProgress) (or
 	return order, nil
 }
 
-// owns reports whether id is that of a controller's open task. Only erasing outlasts a demotion.
+// owns reports whether id identifies a controller's open task. During a demotion, only an erase
+// task counts as open.
 func owns(e entry, id string) bool {
 	return id != "" && subtle.ConstantTimeCompare([]byte(id), []byte(e.Task.ID)) == 1 && (stays(e) || e.Task.Kind == cluster.TaskErase)
 }
@@ -121,7 +122,8 @@ func recordProblem(tx store.Tx, e entry, problem string) error {
 func finish(tx store.Tx, e entry) error {
 	switch {
 	case e.Task.Kind == cluster.TaskErase:
-		return errors.Join(state.Controllers.Delete(tx, e.Node), state.PutEvent(tx, event(e, cluster.Info, "ControllerErased", "has erased its key, store and images")))
+		return errors.Join(state.Controllers.Delete(tx, e.Node),
+			state.PutEvent(tx, event(e, cluster.Info, "ControllerErased", "has erased its key, store and images")))
 	case !isMember(e):
 		return state.Conflictf("the node is not a member of the store yet, so it cannot have joined; ask for the order again")
 	}

@@ -21,7 +21,8 @@ func Stranded(r store.Reader) iter.Seq[cluster.Instance] {
 func (s Site) CheckRestart(spec cluster.WorkloadSpec) error {
 	var problems cluster.Problems
 	problems.AddIf(spec.Restart == cluster.RestartAnyNode && spec.Kind == cluster.KindVM && s.Disks != cluster.StorageCeph, "restart",
-		"any-node needs all disks in Ceph, and this cluster has no Ceph; omit it, or set storage.ceph in the cluster file of the controller and of the compute nodes")
+		"any-node needs all disks in Ceph, and this cluster has no Ceph; "+
+			"omit it, or set storage.ceph in the cluster file of the controller and of the compute nodes")
 	return problems.Err()
 }
 

@@ -32,7 +32,10 @@ type Entry struct {
 }
 
 // kinds orders entries of one severity: likely causes come before their effects.
-var kinds = []string{"cluster", "controller", "node", "ingress", "subnet", "restore", "service", "route", "project", "instance", "job", "external-ip", "volume", "repository", "snapshot", "quota"}
+var kinds = []string{
+	"cluster", "controller", "node", "ingress", "subnet", "restore", "service", "route",
+	"project", "instance", "job", "external-ip", "volume", "repository", "snapshot", "quota",
+}
 
 // Machines is what only the running controller knows. Only the operator's report uses it.
 type Machines struct {

@@ -367,7 +367,8 @@ func TestRequirementOfTheCluster(t *testing.T) {
 		f.want(nil, err)
 		for _, who := range []access.Caller{ann.self(), invited.Caller, f.caller(invited.Token)} {
 			for _, operation := range access.Operations() {
-				if level, _ := access.Least(operation); level != access.Anonymous && level != access.Authenticated && level != access.Node && level != access.Peer {
+				if level, _ := access.Least(operation); level != access.Anonymous && level != access.Authenticated &&
+					level != access.Node && level != access.Peer {
 					f.want(access.ErrNeedsFactor, who.Check(operation, blue))
 				}
 			}

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Serve calls run whenever the controller leads, with a context that ends with the lead. It serves
-// one connection at a time, and returns when ctx ends or run fails.
+// Serve calls run whenever the controller becomes the leader, with a context that is canceled when
+// it stops leading. It serves one connection at a time, and returns when ctx ends or run fails.
 func Serve(ctx context.Context, listener net.Listener, scale float64, run func(context.Context) error) error {
 	defer listener.Close()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
@@ -58,8 +58,8 @@ func (s session) serve(ctx context.Context, run func(context.Context) error) err
 	return nil
 }
 
-// await acknowledges messages until one has the role. It returns false if the connection ends or
-// is silent.
+// await acknowledges messages until one announces the given role. It returns false if the
+// connection closes or times out.
 func (s session) await(role byte) bool {
 	message := make([]byte, 1)
 	for {

@@ -99,7 +99,7 @@ func (b *Backend) Follow(ctx context.Context, after store.Revision, deliver func
 // Close implements store.Backend. The client belongs to the server.
 func (b *Backend) Close() error { return nil }
 
-// bound ends a context with the server.
+// bound returns a context that is also canceled when the server stops.
 func (s *Server) bound(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	unhook := context.AfterFunc(s.ctx, cancel)

@@ -80,7 +80,7 @@ type Server struct {
 	work sync.WaitGroup
 	kick chan struct{} // asks for maintenance now
 	once sync.Once
-	halt func() // shut, once
+	halt func() // calls shut at most once
 
 	broken    atomic.Pointer[error] // the first failure, also while the server is being closed
 	allocated atomic.Int64          // size of the database's file; see allocate
@@ -271,8 +271,8 @@ func (s *Server) Backend() *Backend {
 // Done is closed when the server is closed, has failed, or has stopped itself.
 func (s *Server) Done() <-chan struct{} { return s.ctx.Done() }
 
-// Err says why the server is done; nil while it is not. A member stops itself with [ErrRemoved] or
-// [ErrDiskFull], and must still be closed.
+// Err returns nil until Done is closed, and then the reason why the server stopped. A member that
+// has stopped itself returns [ErrRemoved] or [ErrDiskFull], and must still be closed.
 func (s *Server) Err() error {
 	if s.ctx.Err() == nil {
 		return nil

@@ -16,8 +16,8 @@ import (
 
 const (
 	patience = 2 * time.Minute
-	// Tests that wait for an election have short timeouts, and repeat what an unplanned one fails.
-	// The others have long ones, which rule that out.
+	// Tests that wait for an election use short timeouts, and retry operations that an unplanned
+	// election interrupts. The other tests use long timeouts, which prevent such elections.
 	brisk, steady = 1, 5
 )
 

@@ -115,7 +115,7 @@ func (s *Server) sparse() bool {
 	return free > defragBytes && free > backend.Size()/2
 }
 
-// roomToDefragment says why the disk cannot hold a second copy of the database; nil if it can.
+// roomToDefragment returns an error if the disk cannot hold a second copy of the database.
 func (s *Server) roomToDefragment() error {
 	room, err := freeSpace(s.config.Dir)
 	if err != nil {

@@ -86,7 +86,8 @@ func (m *member) start(ctx context.Context) error {
 	if err := m.boot(ctx); err != nil {
 		return err
 	}
-	// Only now, so that others are refused at once while this member cannot answer them.
+	// Listen only now, so that peers' connections are refused at once while this member cannot
+	// answer.
 	if err := m.listen(); err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func (m *member) start(ctx context.Context) error {
 	return nil
 }
 
-// prepare does all that comes before etcd starts.
+// prepare does the setup that must precede the start of etcd.
 func (m *member) prepare() (err error) {
 	if err := checkAddress(m.peers.Address); err != nil {
 		return err
@@ -161,14 +162,14 @@ func (m *member) soleVoter() bool {
 	return len(voters) == 1 && voters[0] == m.ID()
 }
 
-// quit ends the server for a reason of its own, so that it leaves the network and the disk alone
-// until its owner closes it.
+// quit stops the server from within and records the reason. The server then uses neither the
+// network nor the disk, but its owner must still close it.
 func (m *member) quit(reason error) {
 	m.stop(reason)
 	go m.halt() // Close waits for it
 }
 
-// resign hands over before a planned stop, which saves the others an election timeout.
+// resign transfers leadership before a planned stop, which saves the others an election timeout.
 func (m *member) resign() {
 	if m.running.Load() && m.Err() == nil {
 		_ = m.HandOver(m.ctx) // if it fails, they elect a leader

@@ -59,7 +59,7 @@ func (s *Server) Token() string {
 	return s.member.record.Token
 }
 
-// known returns the members as far as this one has applied the log.
+// known returns the members according to this member's applied log, which may be stale.
 func (s *Server) known() []Member { return convert(s.etcd.Server.Cluster().Members()) }
 
 func (s *Server) voters() (ids []uint64) {
@@ -111,13 +111,14 @@ func (m *member) settle(ctx context.Context) error {
 	if _, err := m.awaitLeader(ctx, time.Now().Add(m.patience())); err != nil {
 		return err
 	}
-	// This comes first, because the snapshot that it may need to catch up goes to that address.
+	// Update the address first: the leader may have to send a snapshot to the new one.
 	if own, ok := find(m.known(), m.ID()); ok && own.Address != m.peers.Address {
-		attempt, cancel := context.WithTimeout(ctx, m.election) // the snapshot swallows the answer
+		attempt, cancel := context.WithTimeout(ctx, m.election) // the answer is lost if a snapshot includes the change
 		defer cancel()
 		_, err := m.raft().UpdateMember(attempt, entry(m.ID(), m.peers.Address, own.Learner))
 		if errors.Is(err, membership.ErrPeerURLexists) {
-			return fmt.Errorf("another member of the store has the address %s; demote that controller, or choose another address: %w", m.peers.Address, store.ErrConflict)
+			return fmt.Errorf("another member of the store has the address %s; demote that controller, or choose another address: %w",
+				m.peers.Address, store.ErrConflict)
 		} else if err != nil {
 			return fmt.Errorf("change this member's address to %s: %w: %w", m.peers.Address, err, store.ErrUnavailable)
 		}
@@ -287,7 +288,7 @@ func (s *Server) HandOver(ctx context.Context) error {
 	return s.member.depose(ctx, s.ID())
 }
 
-// depose moves the leadership to the fittest other voter, if the given member has it.
+// depose transfers leadership to the fittest other voter if the given member is the leader.
 func (m *member) depose(ctx context.Context, id uint64) error {
 	if m.raft().Lead() != id {
 		return nil
@@ -304,7 +305,7 @@ func (m *member) depose(ctx context.Context, id uint64) error {
 	if best.ID == 0 {
 		return fmt.Errorf("hand over the store's leadership: no other voter answers: %w", store.ErrUnavailable)
 	}
-	// MoveLeader looks only once a heartbeat, and waits for ever if a third member wins.
+	// MoveLeader polls only once per heartbeat, and blocks forever if a third member wins.
 	moved := make(chan struct{})
 	go func() {
 		defer close(moved)

@@ -14,8 +14,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// A member writes everybody's transactions, and cannot refuse those of the others. So it does on a
-// timer what a lone server does before each commit.
+// A member applies the transactions of all members, and cannot refuse those of its peers. It
+// therefore checks the disk periodically, whereas a lone server checks before each commit.
 
 const (
 	diskInterval = 250 * time.Millisecond
@@ -41,7 +41,7 @@ func (m *member) watchDisk() {
 	}
 }
 
-// growth is what measure remembers.
+// growth is the state that measure keeps between calls.
 type growth struct {
 	database backend.Backend
 	used     int64
@@ -112,7 +112,7 @@ func (r refusal) Error() string { return string(r) }
 
 func (refusal) Unwrap() error { return store.ErrUnavailable }
 
-// othersRefuse says why another member has no room for a write; nil if all have.
+// othersRefuse returns an error if another member has no room for the write.
 func (m *member) othersRefuse(makesRoom bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -124,8 +124,9 @@ func (m *member) othersRefuse(makesRoom bool) error {
 	return nil
 }
 
-// HasRoom reports whether a member that stopped with ErrDiskFull should be started again. It asks
-// for more than made it stop, including room for a snapshot of the database.
+// HasRoom reports whether a member that stopped with ErrDiskFull should be started again. It
+// requires a margin above the threshold for stopping, including room for a snapshot of the
+// database.
 func HasRoom(c Config) bool {
 	free, err := freeSpace(c.Dir)
 	margin := uint64(2 * (headroom + segmentBytes))

@@ -63,7 +63,8 @@ func (c Config) share() (record, error) {
 	return r, c.finish()
 }
 
-// complete reports whether files hold a store, rather than what an interrupted first start left.
+// complete reports whether files holds a store, rather than the remains of an interrupted first
+// start.
 func (c Config) complete(files string) bool {
 	unfinished, _ := exists(c.unfinished())
 	established, _ := exists(c.established())
@@ -122,7 +123,8 @@ func (c Config) prepareJoin(r record) error {
 	if err := statefile.WriteJSON(recordFile(joining), r, true); err != nil {
 		return err
 	}
-	// The mark of an interrupted first start would have a lone server remove the member's files.
+	// Clear the marker of an interrupted first start, or a lone server would delete the member's
+	// files.
 	if err := c.finish(); err != nil {
 		return err
 	}

@@ -56,8 +56,8 @@ func (m *member) bloated() bool {
 	return m.sparse() || m.nearQuota() && database.Size()-database.SizeInUse() > m.config.QuotaBytes/reservedShare/4
 }
 
-// defragmentInTurn rewrites the database, unless another member does so now. This member applies
-// nothing meanwhile, so it hands over first.
+// defragmentInTurn defragments the database, unless another member is defragmenting. This member
+// applies no entries meanwhile, so it transfers leadership first.
 func (m *member) defragmentInTurn() error {
 	if err := m.roomToDefragment(); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (m *member) defragmentInTurn() error {
 	for id, c := range m.probe(m.ctx) {
 		if id != m.ID() && c.Defragmenting {
 			release()
-			_ = wait.Sleep(m.ctx, rand.N(calm)) // so that two members do not meet again
+			_ = wait.Sleep(m.ctx, rand.N(calm)) // random backoff, so that two members do not collide again
 			m.maintainNow()
 			return nil
 		}

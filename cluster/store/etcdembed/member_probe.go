@@ -9,8 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// condition is what a member tells the others about itself. It does not go through the store,
-// because it matters most when the store cannot be written.
+// condition is the status that a member reports to its peers. It bypasses the store, because it
+// matters most when the store cannot be written.
 //
 // Full and Defragmenting also exclude each other's actions: a member sets its flag first, and acts
 // only if a later probe finds that flag unset on the others. Of two that try at once, at least one

@@ -18,8 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Without a leader, etcd lets requests wait for 7 s, and it does not end a proposal that was lost
-// with its leader. This file ends both early.
+// Without a leader, etcd blocks requests for 7 s, and it does not cancel a proposal that was lost
+// with its leader. The code in this file fails both early.
 
 // ErrNoQuorum means that a majority of the voters did not answer in time. Nothing was written.
 var ErrNoQuorum = fmt.Errorf("the store has no quorum: this controller does not reach a majority of the controllers; start them, or repair the network: %w",
@@ -34,11 +34,11 @@ var (
 // patience is how long a request waits for a quorum. Most elections end within it.
 func (m *member) patience() time.Duration { return m.election * 3 / 2 }
 
-// term is a time in which this member knows one leader, or none.
+// term is a period during which this member sees the same leader, or no leader.
 type term struct {
 	leader uint64
 	over   chan struct{} // closed when the next term begins
-	// proposals ends once those of this term that have not been applied must be given up.
+	// proposals is canceled shortly after the term ends, to abandon the term's unapplied proposals.
 	proposals context.Context
 	abandon   context.CancelFunc
 }
@@ -86,9 +86,9 @@ func (m *member) watchLeader() {
 // progress is a member's place in the log.
 type progress struct{ applied, committed uint64 }
 
-// nudge proposes an empty entry if the member has been behind, and has stood still, since last.
-// etcd counts a snapshot as applied only with the next entry, and refuses to propose one while it
-// seems far behind. In an idle store, the member could not write until another one does.
+// nudge proposes an empty entry if the member is behind and has made no progress since last. etcd
+// counts a snapshot as applied only with the next entry, and refuses proposals while the member
+// seems far behind. In an idle store, the member could otherwise not write until a peer does.
 func (m *member) nudge(last progress) progress {
 	now, id := progress{m.raft().AppliedIndex(), m.raft().CommittedIndex()}, m.ID()
 	if now == last && now.applied < now.committed && m.raft().Lead() != 0 {
@@ -119,7 +119,7 @@ func (m *member) awaitLeader(ctx context.Context, deadline time.Time) (*term, er
 	return nil, m.explain(ErrNoQuorum)
 }
 
-// catchUp waits until this member has applied all that was committed before the call.
+// catchUp waits until this member has applied every entry committed before the call.
 func (m *member) catchUp(ctx context.Context, limit time.Duration) error {
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -16,8 +16,8 @@ import (
 // ReadStopped reads the rows of a server that does not run. It needs no quorum, and changes none of
 // the store's files. The backend holds the rows in memory, and refuses commits.
 //
-// It includes every transaction in the member's log, because a member learns only later which of
-// them were acknowledged. It lacks those that the others committed without this member.
+// The rows include every transaction in the member's log, because a member learns only later which
+// of them were acknowledged. They lack transactions that its peers committed without it.
 func ReadStopped(c Config) (store.Backend, error) {
 	missing := fmt.Errorf("there is no store in %s: %w", c.Dir, store.ErrNotFound)
 	if there, err := Exists(c); err != nil {

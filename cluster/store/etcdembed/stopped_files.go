@@ -190,7 +190,7 @@ func (f *memberFiles) keys() (*keySpace, error) {
 	return k, nil
 }
 
-// apply does what etcd does with the requests that this package makes.
+// apply replays a request as etcd would. It supports only the requests that this package makes.
 func (k *keySpace) apply(r *pb.InternalRaftRequest) {
 	switch {
 	case r.Alarm != nil:

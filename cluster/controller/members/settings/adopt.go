@@ -124,7 +124,7 @@ func namesCopies(c config.Cluster) bool {
 	return slices.ContainsFunc(keysOf(c), func(k key) bool { return k.file && filepath.Dir(k.value.(string)) == copies(c.PKI) })
 }
 
-// Forget removes the machine's record, so that the next adoption takes no value for an edit.
+// Forget removes the machine's record, so that the next adoption treats no value as an edit.
 func Forget(c config.Cluster) error {
 	return errors.Join(os.RemoveAll(c.Controller.SettingsFile()), os.RemoveAll(lockFile(c)))
 }
