@@ -168,7 +168,15 @@ func (s *Setup) environmentText(name, id string) (string, error) {
 		Controller, Tenant                             string
 		Certificate, AdminCertificate, CA, ClusterFile string // files
 		Programs                                       string // their folder
-	}{s.layout.apis(), id, s.layout.user(name), s.layout.user(operatorName), s.layout.userCA(), s.layout.controllers()[0].member().ClusterFile(), s.config.Programs})
+	}{
+		Controller:       s.layout.apis(),
+		Tenant:           id,
+		Certificate:      s.layout.user(name),
+		AdminCertificate: s.layout.user(operatorName),
+		CA:               s.layout.userCA(),
+		ClusterFile:      s.layout.controllers()[0].member().ClusterFile(),
+		Programs:         s.config.Programs,
+	})
 }
 
 // clusterFile is what the template of the cluster file sees.

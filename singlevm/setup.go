@@ -31,11 +31,11 @@ type Config struct {
 	// directory of the programs ciao and singlevm; empty is that of this program
 	Programs string
 	Docker   string // address of the engine; empty is DOCKER_HOST, else the usual socket
-	Nodes    int    // how many there shall be; 0 is those that there are, at least one
-	// Controllers is how many nodes shall run one: 1, 3 or 5; 0 keeps those that there are.
+	Nodes    int    // number of nodes; 0 keeps the current number, at least one
+	// Controllers is the number of controllers: 1, 3 or 5; 0 keeps the current number.
 	Controllers int
 	Full        bool    // provide the image debian-12, too, and verify with it
-	TimeScale   float64 // multiplies every deadline; 0 is what suits this machine
+	TimeScale   float64 // multiplies every deadline; 0 chooses a value for this machine
 	// APINames are further names and addresses by which the API is reached, for its certificate.
 	APINames []string
 	// Placement is the cluster's placement policy; empty keeps the current one, or is spread.

@@ -20,7 +20,8 @@ func (s *Server) registerControllers(to audiences) {
 	const tag = "controllers"
 	cases := s.config.Members
 	handle(s, to.operators, operation("list-controllers", http.MethodGet, "/controllers", "List the controllers (operator)", tag), s.listControllers)
-	handle(s, to.operators, operation("get-controller", http.MethodGet, "/controllers/{ref}", "Show a controller, by the id or name of its node (operator)", tag),
+	handle(s, to.operators, operation("get-controller", http.MethodGet, "/controllers/{ref}",
+		"Show a controller, by the id or name of its node (operator)", tag),
 		func(ctx context.Context, in *struct{ Named }) (api.Controller, error) { return cases.Show(ctx, in.Ref) })
 	promote := action("promote-nodes", "/controllers", "Begin to make nodes controllers, or continue their promotion (operator)", tag)
 	promote.Description = "The nodes receive the key of the cluster's CA, and a copy of the store."
@@ -39,7 +40,7 @@ func (s *Server) listControllers(ctx context.Context, in *struct{ Page }) (api.L
 	return api.List[api.Controller]{Items: list(found), Next: next}, err
 }
 
-// promoteNodes tells the audit log every node that may fetch the CA's key.
+// promoteNodes records the promoted nodes in the audit log, because each may fetch the CA's key.
 func (s *Server) promoteNodes(ctx context.Context, in *struct{ Body api.Promote }) (api.List[api.Controller], error) {
 	promoted, err := s.config.Members.Promote(ctx, in.Body.Nodes)
 	if about := callOf(ctx).subject; err == nil {

@@ -151,7 +151,8 @@ func expectRefusal(t *testing.T, a *apiservertest.API, address, reason string, c
 	operator := as(a.Operator(), "")
 	for name, p := range map[string]prober{"an operator": operator, "a wrong token": as("", "wrong"), "a node": as(a.Node(), "")} {
 		response, text := p.send("POST", api.Version+"/tenants", `{"name": "red"}`)
-		if response.StatusCode != http.StatusServiceUnavailable || response.Header.Get(api.ElsewhereHeader) != string(cause) || !strings.Contains(text, reason) {
+		if response.StatusCode != http.StatusServiceUnavailable || response.Header.Get(api.ElsewhereHeader) != string(cause) ||
+			!strings.Contains(text, reason) {
 			t.Errorf("%s gets %s %v %s", name, response.Status, response.Header, text)
 		}
 		if len(response.TLS.PeerCertificates) != 2 {
@@ -161,7 +162,8 @@ func expectRefusal(t *testing.T, a *apiservertest.API, address, reason string, c
 			t.Errorf("%s gets the report", name)
 		}
 	}
-	if response, text := as(a.Daemon(), "").send("GET", api.ReportPath, ""); response.StatusCode != http.StatusOK || !strings.Contains(text, `"version":"test"`) {
+	if response, text := as(a.Daemon(), "").send("GET", api.ReportPath, ""); response.StatusCode != http.StatusOK ||
+		!strings.Contains(text, `"version":"test"`) {
 		t.Errorf("the report: %s %s", response.Status, text)
 	}
 	if response, text := operator.send("GET", "/metrics", ""); !strings.Contains(text, "\nciao_controller_serving 0\n") {

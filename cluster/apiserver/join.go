@@ -68,8 +68,8 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 	}, nil
 }
 
-// sharedSettings name the schedulers of all controllers, because any of them may become the active
-// one. The controller's address is that of the one that answers.
+// sharedSettings returns the settings for nodes. They list the schedulers of all controllers,
+// because any of them may become active, but only the API address of this controller.
 func (s *Server) sharedSettings() api.SharedSettings {
 	settings := s.config.Settings
 	if all := members.Addresses(s.config.Controller.Snapshot()); len(all) > 0 {

@@ -33,7 +33,8 @@ const (
 var errNoQuorum = cluster.WithCause(fmt.Errorf("%w: the store has no quorum, because this controller does not reach a majority of the controllers; "+
 	"instances keep running; an operator must start or reconnect the other controllers", cluster.ErrUnavailable), cluster.CauseNoQuorum)
 
-var errStopping = cluster.WithCause(fmt.Errorf("%w: this controller is stopping; try again, or use another one", cluster.ErrUnavailable), cluster.CauseControllerDown)
+var errStopping = cluster.WithCause(fmt.Errorf("%w: this controller is stopping; try again, or use another one", cluster.ErrUnavailable),
+	cluster.CauseControllerDown)
 
 // quorum brings this controller's rows up to date for requests. Concurrent requests share a round
 // trip to the other members. A request never joins a round that has begun, which might miss a write
@@ -53,8 +54,8 @@ type round struct {
 	err  error // set before done is closed
 }
 
-// newQuorum returns nil without a function. A time scale above 1 lengthens elections, and so the
-// wait for one.
+// newQuorum returns nil if sync is nil. A time scale above 1 lengthens elections, so it lengthens
+// the timeout too.
 func newQuorum(sync func(context.Context) error, timeScale float64) *quorum {
 	if sync == nil {
 		return nil
@@ -129,8 +130,9 @@ func (q *quorum) await(ctx context.Context) error {
 
 func (q *quorum) lost() bool { return q.failures.Load() >= lostAfter }
 
-// needsQuorum reports whether an operation is refused on rows that may be old. Controllers and
-// monitoring must be able to ask a controller in trouble, and a node joins a stream without a read.
+// needsQuorum reports whether an operation is refused when the rows may be stale. Controllers and
+// monitoring must be able to query a controller without a quorum, and a node joins a stream without
+// reading the store.
 func needsQuorum(op *huma.Operation) bool {
 	return levelOf(op) != access.Peer && op.OperationID != "get-metrics" && op.OperationID != "join-stream"
 }
@@ -144,7 +146,8 @@ func (s *Server) catchUp(ctx context.Context, op *huma.Operation) error {
 	return s.quorum.await(ctx)
 }
 
-// sendElsewhere refuses a request on which nothing has been done. why has a cause.
+// sendElsewhere refuses a request that has had no effect, so that the client may retry it at
+// another controller. why must carry a cluster.Cause.
 func sendElsewhere(w http.ResponseWriter, why error) {
 	problem := api.ProblemOf(why)
 	problem.Status, problem.Title = http.StatusServiceUnavailable, http.StatusText(http.StatusServiceUnavailable)

@@ -13,9 +13,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// showWitness names the node of the leader's machine, while that is connected. All nodes try their
-// tunnels against the same one, whichever controller they ask, so that only those are blamed that
-// are cut off from it.
+// showWitness returns the leader's node as the witness, while that node is connected. All nodes
+// test their tunnels against the same witness, whichever controller they ask, so that only the
+// nodes that cannot reach it are reported.
 func (s *Server) showWitness(w http.ResponseWriter, _ *http.Request, _ string) {
 	rows := s.config.Controller.Snapshot()
 	if state.Controllers.Len(rows) > 0 {

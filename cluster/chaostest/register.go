@@ -25,7 +25,7 @@ type access struct {
 	value  int
 }
 
-// never is when a write without an answer returns: it may take effect at any later time.
+// never is the return time of an unanswered write, which may take effect at any later time.
 const never = math.MaxInt64
 
 // NewRegister begins a history now.
@@ -91,7 +91,8 @@ func (r *Register) Check() error {
 	for _, o := range r.all {
 		seen[o.Input.(access)] = true
 	}
-	// A failed write that nobody has read can come last. Each would double the search.
+	// Drop failed writes whose value was never read: they can be ordered last, and each would
+	// double the search space.
 	relevant := slices.DeleteFunc(slices.Clone(r.all), func(o porcupine.Operation) bool {
 		return o.Return == never && !seen[access{false, o.Input.(access).value}]
 	})

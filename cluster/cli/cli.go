@@ -93,7 +93,11 @@ func (s *session) app(version string) *cli.App {
   ciao list instances -f '{{.name}} {{join "," .addresses}}'`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "context", Destination: &s.config.Context, Action: terminal.NotEmpty("context"), Usage: "use this saved `CONTEXT` (" + client.EnvContext + ")"},
-			&cli.StringFlag{Name: "controller", Destination: &s.config.Controller, Usage: "`ADDRESS` of a controller, or a list with commas (" + client.EnvController + ")"},
+			&cli.StringFlag{
+				Name:        "controller",
+				Destination: &s.config.Controller,
+				Usage:       "`ADDRESS` of a controller, or a list with commas (" + client.EnvController + ")",
+			},
 			&cli.StringFlag{Name: "cert", Destination: &s.config.Certificate, Usage: "`FILE` with your certificate and key (" + client.EnvClientCert + ")"},
 			&cli.StringFlag{Name: "ca-cert", Destination: &s.config.CA, Usage: "`FILE` with the cluster's CA certificate (" + client.EnvCA + ")"},
 			&cli.StringFlag{Name: "tenant", Destination: &s.config.Tenant, Usage: "act for this `TENANT`, a name or id (" + client.EnvTenant + ")"},

@@ -58,7 +58,7 @@ quorum is refused. To replace a controller, promote the new node first.`,
 	})
 }
 
-// changeOfRole completes `ciao VERB node`, which waits for its change, and lists the controllers.
+// changeOfRole builds `ciao VERB node`, which calls do with a timeout and prints the controllers.
 func (s *session) changeOfRole(verb string, node *cli.Command,
 	do func(ctx context.Context, c *client.Client, args []string, say func(...string), waiting func(api.Controller)) ([]api.Controller, error),
 ) *cli.Command {

@@ -100,8 +100,8 @@ func (b *addressBook) answered(address string, listed bool, controllers string) 
 	}
 }
 
-// remembered is what the next client needs besides the given addresses: the one that answered last,
-// and then the learned ones. They are sorted, so that a new leader causes no write.
+// remembered returns the addresses to save for the next client: the one that answered last, and
+// then the learned ones. The latter are sorted, so that a change of leader causes no write.
 func (b *addressBook) remembered() []string {
 	addresses := appendNew([]string{b.last}, slices.Sorted(slices.Values(b.learned))...)
 	if len(addresses) == 1 && b.last == b.given[0].Host {
@@ -110,8 +110,8 @@ func (b *addressBook) remembered() []string {
 	return addresses
 }
 
-// Learn sets Learned to the controllers that the cluster has named to a client, after first, the
-// host:port to try first. For a lone controller at the login's own address, it is empty.
+// Learn sets Learned to first, the host:port to try first, followed by the addresses that c has
+// learned from the cluster. Learned is empty for a lone controller at the login's own address.
 func (l *Login) Learn(c *Client, first string) {
 	book, err := newAddressBook(Config{Controller: l.Controller})
 	if err != nil {

@@ -9,14 +9,13 @@ import (
 	"time"
 )
 
-// stagger is how long an address has to itself before the next one is dialled too.
+// stagger is the delay before the next address is dialled in parallel.
 const stagger = 250 * time.Millisecond
 
 // rivalsKey is the context key of the addresses that a dial races against.
 type rivalsKey struct{}
 
-// noConnection is the outcome of a dial that has no connection to its own address. Nothing was
-// sent.
+// noConnection is the error of a dial that failed or lost the race. No request was sent.
 type noConnection struct {
 	failed attempts
 	faster string // another address that has completed its handshake, if any

@@ -52,7 +52,8 @@ func (c *Client) refused(ctx context.Context, response *http.Response) error {
 		Status: response.StatusCode,
 		Title:  response.Status,
 		Code:   api.CodeOf(response.StatusCode),
-		Detail: fmt.Sprintf("%s answered %s, so it is not a ciao controller, or is too old for this request; check %s", c.Address(), response.Status, c.config.source(EnvController)),
+		Detail: fmt.Sprintf("%s answered %s, so it is not a ciao controller, or is too old for this request; check %s",
+			c.Address(), response.Status, c.config.source(EnvController)),
 	}
 }
 

@@ -228,8 +228,8 @@ func (t *trip) keepRefusal(address string, response *http.Response) {
 	}
 }
 
-// learn notes who has answered, and which controllers it names. A lone controller names none, but
-// neither does any controller to a stranger.
+// learn records the address that answered, and the controllers that its response lists. An empty
+// list implies a lone controller only if the request was authenticated.
 func (t *trip) learn(address string, response *http.Response) {
 	controllers := response.Header.Get(api.ControllersHeader)
 	alone := t.authenticates() && reads(t.request) && response.StatusCode == http.StatusOK

@@ -171,7 +171,8 @@ func (c *Client) Console(ctx context.Context, ref string, console Console) error
 func (c *Client) broken(err error, means string) error {
 	switch {
 	case errors.Is(err, stream.ErrUnread):
-		return failed(cluster.ErrUnavailable, "the output was not read for %s, so the controller at %s ended the stream; %s", stream.Patience, c.Address(), means)
+		return failed(cluster.ErrUnavailable, "the output was not read for %s, so the controller at %s ended the stream; %s",
+			stream.Patience, c.Address(), means)
 	case errors.Is(err, stream.ErrLeft):
 		return failed(cluster.ErrUnavailable, "the connection to the controller at %s broke; %s", c.Address(), means)
 	}

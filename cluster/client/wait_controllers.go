@@ -58,8 +58,8 @@ func (c *Client) AwaitDemotion(ctx context.Context, demoted api.Controller, prog
 	})
 }
 
-// settled says whether the change of a controller is over. A controller that is gone has its last
-// known state.
+// settled reports whether a controller's promotion or demotion has finished. If gone is set, the
+// controller is no longer listed, and now is its last known state.
 type settled func(ctx context.Context, now api.Controller, gone bool) (bool, error)
 
 func (c *Client) awaitControllers(ctx context.Context, change string, wanted []api.Controller, progress func(api.Controller),

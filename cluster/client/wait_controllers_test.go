@@ -71,10 +71,14 @@ func TestWaitsForControllers(t *testing.T) {
 		"demoted meanwhile":          {script: script{steps: steps{joining, gone}}, class: cluster.ErrConflict, want: "second was demoted"},
 		"stuck":                      {script: script{steps: steps{learning}}, class: cluster.ErrTimeout, want: "continues: learning"},
 		"never back":                 {script: script{steps: steps{joining, nil}}, class: cluster.ErrTimeout, want: "unknown: cannot reach"},
-		"demoted":                    {demote: true, script: script{steps: slices.Concat(long(demoting), long(erasing), steps{gone})}, want: "demoting erasing <nil>"},
-		"demoted while down":         {demote: true, script: script{steps{demoting, erasing}, cluster.NodeMissing}, want: "<nil>"},
-		"never erased":               {demote: true, script: script{steps: steps{erasing}}, class: cluster.ErrTimeout, want: "continues: erasing"},
-		"promoted meanwhile":         {demote: true, script: script{steps: steps{demoting, voting}}, class: cluster.ErrConflict, want: "promoted again"},
+		"demoted": {
+			demote: true,
+			script: script{steps: slices.Concat(long(demoting), long(erasing), steps{gone})},
+			want:   "demoting erasing <nil>",
+		},
+		"demoted while down": {demote: true, script: script{steps{demoting, erasing}, cluster.NodeMissing}, want: "<nil>"},
+		"never erased":       {demote: true, script: script{steps: steps{erasing}}, class: cluster.ErrTimeout, want: "continues: erasing"},
+		"promoted meanwhile": {demote: true, script: script{steps: steps{demoting, voting}}, class: cluster.ErrConflict, want: "promoted again"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &Client{book: bookOf(t, "controller"), http: &http.Client{Transport: &test.script}}

@@ -115,7 +115,8 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	}
 	parts = append(parts, network.Run, n.renew, machineTasks)
 	transport := n.anyController(n.streams.HTTP())
-	images, err := imagecache.Open(filepath.Join(n.Config.Launcher.Directory, "images"), n.Config.Launcher.ImageCacheMiB<<20, &http.Client{Transport: transport})
+	images, err := imagecache.Open(filepath.Join(n.Config.Launcher.Directory, "images"), n.Config.Launcher.ImageCacheMiB<<20,
+		&http.Client{Transport: transport})
 	if err != nil {
 		return err
 	}
@@ -235,7 +236,7 @@ func (n node) cncis() (*cnci.Driver, error) {
 
 // edition digests what this node's agents are started from: the very program that this process
 // runs, which a build may have replaced under the same name, and the cluster file. It leaves out
-// the keys that a promotion or demotion changes; more are those of them that the caller needs.
+// the keys that a promotion or demotion changes; the caller passes any that it needs in more.
 func (n node) edition(more ...any) (string, error) {
 	program, err := os.Stat("/proc/self/exe")
 	if err != nil {

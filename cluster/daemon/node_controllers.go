@@ -82,14 +82,15 @@ func (n node) learn(ctx context.Context, of network.NodeNetwork, told payload.Co
 	return own.SetControl(ctx, control)
 }
 
-// control are the schedulers and APIs that an isolated node can reach. Its namespace has no
-// resolver, and its filter is for IPv4.
+// control returns the scheduler and API addresses that an isolated node may reach. They must be
+// IPv4 addresses, because the node's namespace has no resolver and its filter is IPv4 only.
 func (n node) control() (control []netip.AddrPort, err error) {
 	for _, address := range slices.Concat(directory.Schedulers(n.Config), directory.APIs(n.Config)) {
 		place, err := netip.ParseAddrPort(address)
 		written := address == n.Config.Controller.Address || slices.Contains(n.Config.Scheduler.Addresses, address)
 		if err != nil && written {
-			return nil, fmt.Errorf("%w: with network.isolated, scheduler.addresses and controller.address must be IP addresses with ports, not %q", cluster.ErrInvalid, address)
+			return nil, fmt.Errorf("%w: with network.isolated, scheduler.addresses and controller.address must be IP addresses with ports, not %q",
+				cluster.ErrInvalid, address)
 		}
 		if place.Addr().Is4() {
 			control = append(control, place)

@@ -89,7 +89,7 @@ func (r *replica) report(ctx context.Context) cluster.ControllerReport {
 	return report
 }
 
-// report has what a controller knows without its store.
+// report returns the part of the report that needs no open store.
 func (d controllerDaemon) report(ctx context.Context) cluster.ControllerReport {
 	report := cluster.ControllerReport{Node: d.ownNode(), Version: d.Version, Identities: d.ownIdentities(), NoScheduler: !d.schedulerAnswers()}
 	if d.member != nil {

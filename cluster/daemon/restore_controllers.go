@@ -40,8 +40,8 @@ func withoutControllers(rows iter.Seq2[store.RawRow, error], found *[]cluster.Co
 	}
 }
 
-// storedControllers lists those of the store that is about to be replaced, as far as that can be
-// read. The backup may be older than their promotion.
+// storedControllers lists the controllers in the store that is about to be replaced, if it is
+// readable. The backup may predate their promotion.
 func (e Environment) storedControllers(ctx context.Context) (found []cluster.Controller) {
 	if !e.Config.Replicated() {
 		return nil
@@ -76,7 +76,8 @@ func (e Environment) checkOthersStopped(ctx context.Context, controllers []clust
 			continue
 		}
 		if report, err := e.probe(ctx, peers, c.Addresses.API); err == nil && report.Cause == "" {
-			return fmt.Errorf("%w: the controller at %s still serves the cluster, which a restore would split; run `ciao stop controller` on every controller first",
+			return fmt.Errorf("%w: the controller at %s still serves the cluster, which a restore would split; "+
+				"run `ciao stop controller` on every controller first",
 				cluster.ErrConflict, c.Addresses.API)
 		}
 	}

@@ -20,6 +20,6 @@ func (p problems) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	defer response.Body.Close()
 	problem := api.Problem{Title: response.Status}
-	_ = json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&problem) // or the status must do
+	_ = json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&problem) // on failure, report the status
 	return nil, errors.New(problem.Error())
 }

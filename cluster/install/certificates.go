@@ -17,9 +17,9 @@ import (
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
-// Found gives a member that has a cluster file the authority, unless it has one, and the
-// certificates of all daemons. What is there and good stays. apiNames are further names and
-// addresses by which the API is reached.
+// Found creates the CA, unless it exists, and the certificates of all daemons for a member that has
+// a cluster file. It keeps valid certificates. apiNames are additional names and addresses of the
+// API.
 func (m Member) Found(apiNames ...string) (*certs.Authority, error) {
 	settings, err := config.Load(m.ClusterFile())
 	if err != nil {

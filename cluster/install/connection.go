@@ -75,7 +75,7 @@ func (c *connection) call(ctx context.Context, method, path string, body []byte,
 	return false, problem
 }
 
-// unserved reports whether another controller may do better.
+// unserved reports whether a failed request should be retried at another controller.
 func unserved(err error) bool {
 	return errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout)
 }
@@ -97,7 +97,7 @@ func causeOf(err error) cluster.Cause {
 // serveLimit is how long restarted controllers may take to regain their quorum.
 const serveLimit = 20 * time.Second
 
-// outage tells when it is no use to wait, because the controllers say that they cannot serve.
+// outage tracks how long the controllers have been refusing requests, so that callers can give up.
 type outage struct{ since time.Time }
 
 func (o *outage) lasts(err error) bool {
@@ -107,8 +107,8 @@ func (o *outage) lasts(err error) bool {
 	return time.Since(o.since) > scaled(serveLimit)
 }
 
-// apiAddress is where a member reaches the API first. A controller's machine takes the short way
-// where it can, because the address by which others reach it may be closed to itself.
+// apiAddress returns the API address that a member tries first. A controller's machine uses
+// localhost if possible, because it may be unable to reach its own public address.
 func apiAddress(settings config.Cluster) string {
 	if strings.HasPrefix(settings.Controller.Listen, ":") && exists(settings.PKI.CAKeyFile()) {
 		return "localhost" + settings.Controller.Listen

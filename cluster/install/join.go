@@ -55,7 +55,8 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 	case had.Replicated() && exists(m.pki().CAKeyFile()):
 		return m.rejoinController(ctx, enrollment)
 	case had.Replicated():
-		return node, 0, fmt.Errorf("%w: this machine's promotion or demotion is unfinished; see `ciao list controllers`, and repeat or demote it", cluster.ErrConflict)
+		return node, 0, fmt.Errorf("%w: this machine's promotion or demotion is unfinished; see `ciao list controllers`, and repeat or demote it",
+			cluster.ErrConflict)
 	case m.Joined() && len(otherAPIs(had)) > 0:
 		known = directory.APIs(had)
 	}

@@ -21,7 +21,12 @@ func (m Machine) rejoinController(ctx context.Context, e Enrollment) (node api.N
 		// A controller's addresses are its own, and it adopts ratios from the store.
 		own := settings.Scheduler
 		member.Settings.Controller.Address = settings.Controller.Address
-		member.Settings.Scheduler = api.SharedScheduler{Addresses: own.Addresses, CPURatio: own.CPURatio, MemoryRatio: own.MemoryRatio, DiskRatio: own.DiskRatio}
+		member.Settings.Scheduler = api.SharedScheduler{
+			Addresses:   own.Addresses,
+			CPURatio:    own.CPURatio,
+			MemoryRatio: own.MemoryRatio,
+			DiskRatio:   own.DiskRatio,
+		}
 		if err := member.Save(m.ClusterFile(), ""); err != nil {
 			return node, 0, err
 		}

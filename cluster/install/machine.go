@@ -129,7 +129,8 @@ func (m Machine) SetController(ctx context.Context, running bool) error {
 	}
 	settings, err := config.Load(m.ClusterFile())
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !m.has(config.ControllerCertificate) {
-		return fmt.Errorf("%w: `ciao init` has set up no controller here: run this on a controller's machine, or use `singlevm controller`", cluster.ErrNotFound)
+		return fmt.Errorf("%w: `ciao init` has set up no controller here: run this on a controller's machine, or use `singlevm controller`",
+			cluster.ErrNotFound)
 	}
 	if err != nil {
 		return err
@@ -173,7 +174,7 @@ func (m Machine) await(ctx context.Context, name string) (api.Node, error) {
 		return api.Node{}, err
 	}
 	if settings, _ := config.Load(m.ClusterFile()); settings.Replicated() && m.has(config.ControllerCertificate) {
-		// The node would be ready through another controller.
+		// Check the local controller, because the node can become ready through another one.
 		if err := m.member().AwaitController(ctx, supervise.New(supervision)); err != nil {
 			return api.Node{}, err
 		}

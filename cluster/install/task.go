@@ -128,7 +128,7 @@ func (t *task) prepare(kind cluster.MachineTaskKind, clusterFile string) error {
 	case err != nil:
 		return err
 	case kind == cluster.TaskErase && !wasPromoted(settings):
-		return nil // its promotion was refused, perhaps for the next reason
+		return nil // its promotion was refused, perhaps because the site is unfit
 	case t.site.unfit != nil:
 		return t.site.unfit
 	case kind != cluster.TaskShare && kind != cluster.TaskJoin:

@@ -83,7 +83,7 @@ func (t *task) stopController(ctx context.Context, settings config.Cluster) erro
 
 // eraseData removes the store, the images and the caches of a stopped controller.
 func (t *task) eraseData(ctx context.Context, settings config.Cluster) error {
-	if !t.site.harnessed() { // there, the other controllers have the same mark
+	if !t.site.harnessed() { // in a harness, all controllers have the same mark
 		if err := sandbox.Release(ctx, sandbox.ControllerMark(settings.Name)); err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func plainNode(settings config.Cluster, text string, others []cluster.Controller
 	return withoutReplica(text)
 }
 
-// withoutReplica removes the keys that make a controller one of several, and further ones.
+// withoutReplica removes the replication keys, and any further keys, from a cluster file.
 func withoutReplica(text string, further ...string) (string, error) {
 	return yamlfile.Remove(text, append(further, "controller.store.listen", "scheduler.standby")...)
 }

@@ -33,7 +33,7 @@ type promotion struct {
 
 func promotionFile(pki config.PKI) string { return filepath.Join(pki.Directory, "promotion.json") }
 
-// wasPromoted reports whether a machine has anything of a controller.
+// wasPromoted reports whether a machine has a promotion record, a replicated store or the CA's key.
 func wasPromoted(settings config.Cluster) bool {
 	return exists(promotionFile(settings.PKI)) || settings.Replicated() || exists(settings.PKI.CAKeyFile())
 }
@@ -140,7 +140,8 @@ func verifiedAuthority(pki config.PKI, key string) (*certs.Pair, error) {
 	}
 	pair, err := tls.X509KeyPair(certificate, []byte(key))
 	if err != nil {
-		return nil, fmt.Errorf("%w: the cluster's key does not belong to the CA in %s (%w); run `ciao leave`, and join again", cluster.ErrConflict, pki.CAFile(), err)
+		return nil, fmt.Errorf("%w: the cluster's key does not belong to the CA in %s (%w); run `ciao leave`, and join again",
+			cluster.ErrConflict, pki.CAFile(), err)
 	}
 	return &certs.Pair{Certificate: pair.Leaf, Key: pair.PrivateKey.(crypto.Signer)}, nil
 }

@@ -93,7 +93,7 @@ func (s site) storeListen(settings config.Cluster) string {
 	return cmp.Or(settings.Controller.Store.Listen, s.StoreListen, net.JoinHostPort(host, strconv.Itoa(config.StorePort)))
 }
 
-// addresses returns those of the machine as one of several controllers, if their ports are free.
+// addresses returns the machine's addresses as a replicated controller, if their ports are free.
 func (s site) addresses(settings config.Cluster) (none cluster.ControllerAddresses, err error) {
 	if settings.Controller.Store.Memory || len(settings.Controller.Store.Endpoints) > 0 {
 		return none, fmt.Errorf("%w: this machine's cluster file names another store than the embedded one; remove controller.store", cluster.ErrConflict)
@@ -133,7 +133,8 @@ func ownHost(settings config.Cluster) (string, error) {
 	}
 	_, address, err := towards(hosts...)
 	if err != nil {
-		return "", fmt.Errorf("%w: this machine's address is unknown; set controller.listen to ADDRESS:%d in its cluster file", cluster.ErrNotFound, config.APIPort)
+		return "", fmt.Errorf("%w: this machine's address is unknown; set controller.listen to ADDRESS:%d in its cluster file",
+			cluster.ErrNotFound, config.APIPort)
 	}
 	return address, nil
 }

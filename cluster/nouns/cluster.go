@@ -110,11 +110,11 @@ var Certificates = Noun[api.Certificate]{
 	Get:  (*client.Client).Certificate,
 }
 
-// maxNamed is how many of those that stay are named in a message.
+// maxNamed is the maximum number of entries of Node.Staying that an error message lists.
 const maxNamed = 5
 
-// Staying says what cannot leave a node, why, and what can be done about it; nil when everything
-// can.
+// Staying returns an error that lists the resources that cannot leave a node, with the reasons and
+// a remedy. It returns nil if there are none.
 func Staying(node api.Node) error {
 	if len(node.Staying) == 0 {
 		return nil

@@ -42,7 +42,7 @@ func controllerState(c api.Controller) string {
 	return "up"
 }
 
-// AfterPromotion returns what an operator must know about the outcome of a promotion, a line each.
+// AfterPromotion returns notes for the operator on the outcome of a promotion, one per line.
 func AfterPromotion(all []api.Controller, nodes []api.Node) []string {
 	var lines, old []string
 	for _, c := range all {

@@ -22,13 +22,14 @@ func Controllers() bat.Suite {
 			Run:         oneLeads,
 		},
 		{
-			Name:        "Failover",
-			Summary:     "With three controllers, the cluster works without its leader.",
-			Description: "Starts an instance, promotes nodes until there are three controllers, and stops the leader with singlevm. Starts another instance, and tries to demote a second controller. Then starts the first again, and demotes the promoted nodes.",
-			Expected:    "The same client keeps working, and the first instance is not restarted. The demotion that would cost the quorum is refused.",
-			Timeout:     2 * testTime,
-			Disruptive:  "gives nodes the CA's key, and stops a controller",
-			Run:         controllerFailover,
+			Name:    "Failover",
+			Summary: "With three controllers, the cluster works without its leader.",
+			Description: "Starts an instance, promotes nodes until there are three controllers, and stops the leader with singlevm. " +
+				"Starts another instance, and tries to demote a second controller. Then starts the first again, and demotes the promoted nodes.",
+			Expected:   "The same client keeps working, and the first instance is not restarted. The demotion that would cost the quorum is refused.",
+			Timeout:    2 * testTime,
+			Disruptive: "gives nodes the CA's key, and stops a controller",
+			Run:        controllerFailover,
 		},
 	}}
 }

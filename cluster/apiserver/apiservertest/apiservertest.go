@@ -129,7 +129,7 @@ func NewFrom(t testing.TB, saved io.Reader) *API {
 	return newAPI(t, memory, lone)
 }
 
-// kind says whether an API's controller may get others.
+// kind says whether the test cluster allows promotions.
 type kind int
 
 const (

@@ -55,7 +55,7 @@ func (a *API) AddressesOf(machine int) cluster.ControllerAddresses {
 	return addresses
 }
 
-// PutVoter writes the row of a machine as a voter that serves, after change has seen it.
+// PutVoter stores a machine's row as a serving voter, after applying each change to it.
 func (a *API) PutVoter(machine int, change ...func(*cluster.Controller)) {
 	id, member := Machines[machine], uint64(machine+1)
 	row := cluster.Controller{
@@ -94,8 +94,8 @@ func (a *API) members(kind kind) *members.Manager {
 	return m
 }
 
-// rowsAsRaft is a store whose members are those that the rows name. Only the leader's loop, which
-// does not run here, would change them.
+// rowsAsRaft derives the Raft membership from the controllers' rows. Only the leader's loop, which
+// does not run in these tests, would change the membership.
 type rowsAsRaft struct {
 	members.Raft
 	db *store.DB

@@ -90,13 +90,13 @@ func (d *Driver) follow(ctx context.Context, c carrier, monitor *qemu.Monitor) {
 	}
 }
 
-// ask asks once. It ends the QEMU of a crashed guest, and one whose start was never confirmed. A
-// guest that was halted by an I/O error is not restarted, which would lose its pending writes: it
-// continues when there is space. again says that the last call continued it.
+// ask queries the guest's status once. It ends QEMU if the guest has crashed or its start was never
+// confirmed. A guest halted by an I/O error is not restarted, which would lose its pending writes,
+// but continues when space is available. again means that the previous call resumed the guest.
 func (d *Driver) ask(ctx context.Context, c carrier, monitor *qemu.Monitor, again bool) (continued bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Scaled(attendWait))
 	defer cancel()
-	_, starting := d.starting.Load(c.ID) // first, because a start may end during the question
+	_, starting := d.starting.Load(c.ID) // first, because a start may end during the query
 	status, err := monitor.Status(ctx)
 	switch {
 	case err != nil:

@@ -45,7 +45,8 @@ func (s Sealer) Open(sealed string) (f Form, err error) {
 		data, err = s.aead.Open(nil, nil, data, nil)
 	}
 	if err != nil || gob.NewDecoder(bytes.NewReader(data)).Decode(&f) != nil {
-		return f, fmt.Errorf("%w: the web server that kept the form has restarted, or another one has taken over; go back, and copy your text into a new one", cluster.ErrInvalid)
+		return f, fmt.Errorf("%w: the web server that kept the form has restarted, or another one has taken over; go back, and copy your text into a new one",
+			cluster.ErrInvalid)
 	}
 	return f, nil
 }
