@@ -87,6 +87,16 @@ func (n *network) follow() {
 	n.agent = serving
 }
 
+// resend makes unconfirmed configurations due at once, because the last scheduler may have lost
+// them.
+func (n *network) resend() {
+	for _, a := range n.agents {
+		if a.flight != nil {
+			a.flight.sent = noTime
+		}
+	}
+}
+
 // hosts reports whether one of the subnet's CNCIs is on a node.
 func (n *network) hosts(node string) bool {
 	for _, a := range n.agents {

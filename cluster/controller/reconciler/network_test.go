@@ -9,8 +9,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/ipam"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // As many instances as a subnet holds, with as much of everything as they may have, fit into one
@@ -72,5 +75,26 @@ func TestStandInDoesNotTrustInstancesOfTheDeadNode(t *testing.T) {
 	}
 	if p := n.build(1, "tenant.ciao", nil).body.Probes; len(p) != 2 || p[0].Seed != cluster.HealthFailing || p[1].Seed != cluster.HealthPassing {
 		t.Errorf("the probes are %+v", p)
+	}
+}
+
+// A new leader may send a configuration before it notices that its scheduler is dead.
+func TestConfigurationIsRepeatedAtOnceThroughANewScheduler(t *testing.T) {
+	db, err := memstore.Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	defer db.Close()
+	r, err := New(Config{Store: db})
+	require.NoError(t, err)
+	now, n := time.Now(), newNetwork(new(dueNetworks))
+	n.agent = &agent{cnci: cluster.Instance{State: cluster.Active, Desired: cluster.WantActive}, flight: &wanted{sent: now, tries: 1}}
+	r.networks["s"], n.agents["c"] = n, n.agent
+	for _, step := range []struct {
+		resumed bool
+		tries   int
+	}{{true, 1}, {false, 2}} {
+		r.linkUp(step.resumed)
+		if r.configure(db.Latest(), n, n.agent, now); n.flight.tries != step.tries {
+			t.Errorf("%+v: it was sent %d times", step, n.flight.tries)
+		}
 	}
 }

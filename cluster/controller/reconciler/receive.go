@@ -40,6 +40,9 @@ func (r *Reconciler) linkUp(resumed bool) {
 		for _, m := range r.memories {
 			m.last.sent = noTime
 		}
+		for _, n := range r.networks {
+			n.resend()
+		}
 		r.refresh()
 	}
 	r.watchSilence()
