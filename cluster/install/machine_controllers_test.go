@@ -191,7 +191,8 @@ func (d *succession) works(edition string, controllers ...computer) {
 	}
 }
 
-// loseQuorum stops two of three controllers for good, and recovers as the manual says.
+// loseQuorum stops two of three controllers, and recovers as the manual says. Then
+// they return.
 func (d *succession) loseQuorum(survivor computer, others ...computer) {
 	backup := filepath.Join(d.files, "survivor.backup")
 	d.first = survivor
@@ -214,4 +215,15 @@ func (d *succession) loseQuorum(survivor computer, others ...computer) {
 	d.until("last", "list", "tenants", "-f", "{{.name}}")
 	d.until("^active$", "--tenant", "blue", "show", "instance", "pg", "-f", "{{.state}}")
 	d.ciao("store", "settle")
+
+	// Together the others still have a quorum of the old store.
+	for _, c := range others {
+		c.once(d.ctx, "start", "controller")
+	}
+	for _, c := range others {
+		machinetest.Eventually(d, "a former controller refuses requests", settleLimit, func() bool {
+			_, err := d.try("--controller", c.address, "list", "tenants")
+			return err != nil && strings.Contains(err.Error(), "no longer a controller")
+		})
+	}
 }
