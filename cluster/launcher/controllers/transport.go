@@ -21,6 +21,10 @@ type Transport struct {
 	Patience time.Duration
 }
 
+// stallFactor times the patience is how long a body may be silent. Its controller has then probably
+// died, and a download can resume at another one.
+const stallFactor = 10
+
 // outcome is the end of the request to one controller.
 type outcome struct {
 	index    int
@@ -79,7 +83,7 @@ func (t Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 		(<-outcomes).discard()
 	}
 	if best.err == nil {
-		best.response.Body = cancellingBody{best.response.Body, cancels[best.index]}
+		best.response.Body = cancellingBody{best.response.Body, cancels[best.index], stallFactor * t.Patience}
 	}
 	return best.response, best.err
 }
@@ -99,10 +103,16 @@ func redirect(ctx context.Context, request *http.Request, address string) *http.
 	return copied
 }
 
-// cancellingBody releases the context of its request when it is closed.
+// cancellingBody releases the context of its request when it is closed, or a read stalls.
 type cancellingBody struct {
 	io.ReadCloser
 	cancel context.CancelFunc
+	stall  time.Duration
+}
+
+func (b cancellingBody) Read(p []byte) (int, error) {
+	defer time.AfterFunc(b.stall, b.cancel).Stop()
+	return b.ReadCloser.Read(p)
 }
 
 func (b cancellingBody) Close() error {

@@ -47,18 +47,22 @@ func (s *scripted) RoundTrip(r *http.Request) (*http.Response, error) {
 		response.StatusCode = http.StatusForbidden
 	}
 	s.open.Add(1)
-	response.Body = body{strings.NewReader(r.URL.Host), r.Context(), s}
+	response.Body = body{strings.NewReader(r.URL.Host), r.Context(), s, r.URL.Host == "dying"}
 	return response, nil
 }
 
 // body fails like a real one once its request is cancelled.
 type body struct {
-	text io.Reader
-	ctx  context.Context
-	of   *scripted
+	text   io.Reader
+	ctx    context.Context
+	of     *scripted
+	stalls bool
 }
 
 func (b body) Read(p []byte) (int, error) {
+	if b.stalls {
+		<-b.ctx.Done()
+	}
 	if err := b.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -80,6 +84,7 @@ func TestTransport(t *testing.T) {
 		"its refusal is final":  {first: "forbidding", all: "up", asked: "forbidding", want: "forbidding"},
 		"failures cost no time": {first: "stopped", all: "minority stopped up dead", asked: "stopped minority up", want: "up"},
 		"a dead machine":        {first: "dead", all: "dead up", asked: "dead up", want: "up", took: time.Second},
+		"it dies in the body":   {first: "dying", all: "up", asked: "dying", want: "context canceled", took: 10 * time.Second},
 		"the only one is slow":  {first: "slow", all: "dead minority", asked: "slow dead minority", want: "slow", took: 5 * time.Second},
 		"none has a quorum":     {first: "stopped", all: "minority demoted", asked: "stopped minority demoted", want: "minority"},
 		"none listens":          {first: "stopped", all: "demoted", asked: "stopped demoted", want: "stopped"},
@@ -99,8 +104,10 @@ func TestTransport(t *testing.T) {
 					got = err.Error()
 				} else {
 					data, err := io.ReadAll(response.Body)
-					require.NoError(t, errors.Join(err, response.Body.Close()))
-					got = string(data)
+					require.NoError(t, response.Body.Close())
+					if got = string(data); err != nil {
+						got = err.Error()
+					}
 				}
 				if asked := strings.Join(base.asked, " "); got != c.want || asked != c.asked || time.Since(start) != c.took {
 					t.Errorf("got %q after %v from %q, want %q after %v from %q", got, time.Since(start), asked, c.want, c.took, c.asked)
