@@ -56,7 +56,7 @@ func (s *systemd) Apply(ctx context.Context, daemons []Daemon) error {
 	}
 	for _, name := range units {
 		if _, wanted := find(daemons, name); !wanted {
-			if err := s.drop(ctx, name); err != nil {
+			if err := errors.Join(s.drop(ctx, name), systemctl(ctx, "daemon-reload")); err != nil {
 				return err
 			}
 		}
