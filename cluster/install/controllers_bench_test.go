@@ -2,7 +2,6 @@ package install_test
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,8 +17,8 @@ import (
 )
 
 // BenchmarkControllerFailover measures a cluster of three machines before and after it has three
-// controllers, and then lets the leader's machine die five times. It leaves the machines behind, so
-// run it once, in bin/testmachine.
+// controllers, and then lets the leader's machine die. It leaves the machines behind, so run it
+// once, in bin/testmachine.
 func BenchmarkControllerFailover(b *testing.B) {
 	require.Machine(b)
 	dockerEngine(b)
@@ -38,27 +37,29 @@ func BenchmarkControllerFailover(b *testing.B) {
 	blue := c.addTenant("blue")
 	c.start(blue, "box", 3) // the subnet and the image exist from now on
 
-	c.measureWork(b, blue, "lone")
-	begun := time.Now()
+	b.Run("lone", func(b *testing.B) { c.measureWork(b, blue) })
 	c.promote()
-	b.ReportMetric(time.Since(begun).Seconds(), "promote-s")
 	c.awaitHealth()
-	c.measureWork(b, blue, "three")
+	b.Run("three", func(b *testing.B) { c.measureWork(b, blue) })
+	b.Run("death", func(b *testing.B) { c.measureDeaths(b) })
+}
 
+// measureDeaths lets the leader's machine die five times. In the last two it also has the CNCI.
+func (c *trio) measureDeaths(b *testing.B) {
 	var writes, starts []float64
 	for round := range 5 {
-		leader := c.awaitHealth()
-		wait.Sleep(c.ctx, 5*time.Second) // until the returned node is trusted with CNCIs again
+		leader := c.chooseLeader(round >= 3)
 		boot, died := leader.dies(c.ctx), time.Now()
 		// a command whose context prefers the dead controller
 		through := c.client(leader.address + "," + c.how.Controller).ForTenant("blue")
 		var made []api.Instance
+		var err error
 		machinetest.Eventually(b, "a write is acknowledged", settleLimit, func() bool {
 			made, err = through.CreateInstances(c.ctx, api.CreateInstances{Workload: "box", Count: 1})
 			return err == nil
 		})
 		writes = append(writes, time.Since(died).Seconds())
-		_, err := through.Wait(c.ctx, made, client.Active, func(api.Instance) {})
+		_, err = through.Wait(c.ctx, made, client.Active, func(api.Instance) {})
 		require.NoError(b, err)
 		starts = append(starts, time.Since(died).Seconds())
 		b.Logf("%s died: written after %.1f s, active after %.1f s", leader.name, writes[round], starts[round])
@@ -69,6 +70,22 @@ func BenchmarkControllerFailover(b *testing.B) {
 		b.ReportMetric(quantile(seconds, 1), name+"-worst-s")
 	}
 	b.ReportMetric(0, "ns/op")
+}
+
+// chooseLeader restarts leaders until one does, or does not, share a machine with the only CNCI.
+func (c *trio) chooseLeader(withCNCI bool) computer {
+	for {
+		c.awaitHealth()
+		wait.Sleep(c.ctx, 5*time.Second) // until a returned node is trusted with CNCIs again
+		leader := c.awaitHealth()
+		cncis, err := c.operator.CNCIs(c.ctx)
+		require.NoError(c, err)
+		if len(cncis) == 1 && (cncis[0].Underlay == leader.address) == withCNCI {
+			return leader
+		}
+		leader.once(c.ctx, "stop", "controller")
+		leader.once(c.ctx, "start", "controller")
+	}
 }
 
 func (c *trio) start(tenant *client.Client, workload string, count int) []api.Instance {
@@ -82,7 +99,7 @@ func (c *trio) start(tenant *client.Client, workload string, count int) []api.In
 }
 
 // measureWork times the start of 50 containers, and reads of one of them.
-func (c *trio) measureWork(b *testing.B, tenant *client.Client, name string) {
+func (c *trio) measureWork(b *testing.B, tenant *client.Client) {
 	var starts, reads []float64
 	for range 3 {
 		begun := time.Now()
@@ -102,8 +119,9 @@ func (c *trio) measureWork(b *testing.B, tenant *client.Client, name string) {
 		_, err := tenant.Wait(c.ctx, made, client.Deleted, func(api.Instance) {})
 		require.NoError(b, err)
 	}
-	b.ReportMetric(quantile(starts, 0.5), fmt.Sprintf("fifty-%s-s", name))
-	b.ReportMetric(quantile(reads, 0.99), fmt.Sprintf("read-p99-%s-ms", name))
+	b.ReportMetric(quantile(starts, 0.5), "fifty-s")
+	b.ReportMetric(quantile(reads, 0.99), "read-p99-ms")
+	b.ReportMetric(0, "ns/op")
 }
 
 func quantile(values []float64, q float64) float64 {
