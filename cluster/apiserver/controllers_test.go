@@ -174,6 +174,16 @@ func expectRefusal(t *testing.T, a *apiservertest.API, address, reason string, c
 	}
 }
 
+func TestRevokedControllerIsToldSo(t *testing.T) {
+	a := apiservertest.NewPromotable(t)
+	id := ssntp.NewID()
+	former := newProber(t, a, a.User(certs.Node(id, ssntp.RoleController)), "")
+	require.NoError(t, a.Authority.RevokeNode(a.Revoked(), id))
+	if response, text := former.send("GET", api.ReportPath, ""); !strings.Contains(text, `"cause":"`+string(cluster.CauseRevoked)) {
+		t.Errorf("%s %s", response.Status, text)
+	}
+}
+
 func TestWithoutAQuorum(t *testing.T) {
 	a := apiservertest.NewPromotable(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

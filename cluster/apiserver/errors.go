@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/explain"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 )
 
@@ -55,7 +56,7 @@ func (s *Server) translate(ctx context.Context, err error) *api.Problem {
 	if errors.Is(err, context.Canceled) {
 		err = cluster.ErrUnavailable
 	}
-	problem := api.ProblemOf(err)
+	problem := api.ProblemOf(state.Classify(err))
 	if problem.Kind == "tenant" && errors.Is(err, cluster.ErrNotFound) && s.config.Controller.StoreInMemory() {
 		problem.Detail += "; this cluster's store is in memory, so a restart of the controller deletes all tenants; " +
 			"an operator can create them again with `ciao create tenant` or `singlevm setup`"

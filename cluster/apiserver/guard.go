@@ -218,7 +218,13 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, why error) {
 	s.refusals.Do(func() { s.logger.Info("caller refused", "remote", r.RemoteAddr, "why", why) })
 	problem := *s.translate(r.Context(), why)
 	if errors.Is(why, cluster.ErrPermission) {
-		problem = api.Problem{Title: http.StatusText(http.StatusUnauthorized), Status: http.StatusUnauthorized, Code: problem.Code, Detail: problem.Detail}
+		problem = api.Problem{
+			Title:     http.StatusText(http.StatusUnauthorized),
+			Status:    http.StatusUnauthorized,
+			Code:      problem.Code,
+			Detail:    problem.Detail,
+			Diagnosis: problem.Diagnosis,
+		}
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
 	writeProblem(w, &problem)

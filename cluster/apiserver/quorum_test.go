@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 func runningQuorum(t *testing.T, sync func(context.Context) error) *quorum {
@@ -115,4 +116,11 @@ func TestOnlyALostQuorumEndsReads(t *testing.T) {
 			t.Errorf("the watch: %v; the upload: %v", context.Cause(watch), upload.Err())
 		}
 	})
+}
+
+// The store of an outdated controller closes while requests are under way.
+func TestClosedStoreIsNoInternalError(t *testing.T) {
+	if problem := new(Server).translate(t.Context(), store.ErrClosed); problem.Code != "unavailable" {
+		t.Errorf("%+v", problem)
+	}
 }

@@ -12,10 +12,12 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver"
+	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/config/directory"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/internal/wait"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // retryPause is how long a replicated controller waits before it looks again for a quorum or for
@@ -32,7 +34,7 @@ const (
 )
 
 var (
-	errRevoked = errors.New("another controller has revoked this one")
+	errRevoked = errors.New("this controller's certificate is revoked")
 	errAhead   = errors.New(reasonAhead)
 )
 
@@ -93,27 +95,37 @@ func (d controllerDaemon) runMember(ctx context.Context, member *etcdembed.Serve
 	return cmp.Or(d.member.Err(), err)
 }
 
-// watchRevocation fails once another controller says that this one is revoked. After a restore, the
-// former controllers could otherwise form a quorum of the old store, and accept writes that are then
-// lost. The restored controller is no longer one of their members, so it is enough to ask while a
-// member is unreached.
+// watchRevocation fails once this controller is revoked. After a restore, the former controllers
+// could otherwise form a quorum of the old store, and accept writes that are then lost.
 func (d controllerDaemon) watchRevocation(ctx context.Context) error {
 	for {
-		var asking errgroup.Group
-		if len(d.member.Unreached(ctx)) > 0 {
-			for _, address := range directory.APIs(d.Config) {
-				asking.Go(func() error {
-					if _, err := d.probe(ctx, d.peers, address); cluster.CauseOf(err) == cluster.CauseRevoked {
-						return errRevoked
-					}
-					return nil
-				})
-			}
-		}
-		if err := asking.Wait(); err != nil || wait.Sleep(ctx, retryPause) != nil {
+		if err := d.checkRevocation(ctx); err != nil || wait.Sleep(ctx, retryPause) != nil {
 			return err
 		}
 	}
+}
+
+// checkRevocation consults this machine's list, and the other controllers, because the launcher may
+// still follow the old store. A restored controller is no longer one of its members, so it is
+// enough to ask while a member is unreached.
+func (d controllerDaemon) checkRevocation(ctx context.Context) error {
+	own, err := certs.LoadCertificate(d.Config.PKI.CertificateFile(config.ControllerCertificate))
+	if err == nil && d.revoked.Check(own) != nil {
+		return errRevoked
+	}
+	if len(d.member.Unreached(ctx)) == 0 {
+		return nil
+	}
+	asking, ctx := errgroup.WithContext(ctx)
+	for _, address := range directory.APIs(d.Config) {
+		asking.Go(func() error {
+			if _, err := d.probe(ctx, d.peers, address); cluster.CauseOf(err) == cluster.CauseRevoked {
+				return errRevoked
+			}
+			return nil
+		})
+	}
+	return asking.Wait()
 }
 
 // serveOnMember keeps the member running after a newer program has migrated the store. Otherwise
