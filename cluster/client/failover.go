@@ -106,6 +106,7 @@ type trip struct {
 	failed  attempts
 	refusal *http.Response // the first with api.ElsewhereHeader
 	problem api.Problem    // its body
+	refuser string         // its sender
 }
 
 func (t *trip) run() (*http.Response, error) {
@@ -154,17 +155,19 @@ func (t *trip) run() (*http.Response, error) {
 	return nil, t.failed
 }
 
-// refuse returns the first refusal, and adds the controllers that did not answer at all. The server
-// cannot name them, because without a quorum it cannot authenticate the caller.
+// refuse returns the first refusal, and adds its sender and the controllers that did not answer at
+// all. The server cannot name them, because without a quorum it cannot authenticate the caller.
 func (t *trip) refuse() (*http.Response, error) {
 	var silent []string
 	for _, a := range t.failed {
 		silent = append(silent, a.address)
 	}
 	silent = appendNew(silent, t.survey.silent()...)
+	note := "controller " + t.refuser
 	if len(silent) > 0 {
-		t.problem.Detail += " (no answer from " + strings.Join(silent, ", ") + ")"
+		note += "; no answer from " + strings.Join(silent, ", ")
 	}
+	t.problem.Detail += " (" + note + ")"
 	data, err := json.Marshal(t.problem)
 	t.refusal.Body, t.refusal.ContentLength = io.NopCloser(bytes.NewReader(data)), int64(len(data))
 	return t.refusal, err
@@ -224,7 +227,7 @@ func (t *trip) keepRefusal(address string, response *http.Response) {
 		return
 	}
 	if t.open = t.open[1:]; t.refusal == nil {
-		t.refusal, t.problem = new(*response), problem
+		t.refusal, t.problem, t.refuser = new(*response), problem, address
 	}
 }
 

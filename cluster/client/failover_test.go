@@ -270,7 +270,7 @@ func TestErrorsOfSeveralControllers(t *testing.T) {
 	stickTo(c)
 	failoverOf(c).scout.timeout = 100 * time.Millisecond
 	_, err = c.CreateTenant(t.Context(), api.CreateTenant{Name: "red"})
-	if !errors.Is(err, cluster.ErrUnavailable) || !regexp.MustCompile(`^there is no quorum \(no answer from .*`+silent).MatchString(err.Error()) ||
+	if !errors.Is(err, cluster.ErrUnavailable) || !regexp.MustCompile(`^there is no quorum \(controller \S+; no answer from .*`+silent).MatchString(err.Error()) ||
 		others.requests.Load() != 0 {
 		t.Errorf("after %d more requests: %v", others.requests.Load(), err)
 	}

@@ -34,6 +34,8 @@ func controllerState(c api.Controller) string {
 		return "demoting"
 	case c.Role == cluster.ControllerPromoting:
 		return "starting"
+	case c.Attention != nil && c.Attention.Cause == cluster.CauseOutdated:
+		return "outdated"
 	case !c.Up:
 		return "down"
 	case c.Leader:

@@ -39,8 +39,7 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 	case !c.Down.IsZero():
 		return about(cluster.Error, cluster.CauseControllerDown, "the controller does not answer", "", "Bring it back, or promote another node and demote it")
 	case c.Report.Cause == cluster.CauseStoreDisk:
-		return about(cluster.Error, c.Report.Cause, "the controller has stopped, because its disk is full",
-			c.Report.Reason, "Free some space; it then recovers by itself")
+		return about(cluster.Error, c.Report.Cause, "the controller has stopped, because its disk is full", "", "Free some space; it then recovers by itself")
 	case c.Report.Cause == cluster.CauseOutdated:
 		return about(cluster.Warning, c.Report.Cause, "the controller is too old for the store", c.Report.Reason, "Upgrade it")
 	case c.Report.Cause != "":
