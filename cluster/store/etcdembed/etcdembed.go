@@ -285,6 +285,9 @@ func (s *Server) Err() error {
 // disk.
 func (s *Server) fail(err error) {
 	err = fmt.Errorf("etcd has failed: %w", err)
+	if s.config.Peers != nil {
+		err = fmt.Errorf("%w; if this repeats, demote this controller and promote it again", err)
+	}
 	s.broken.CompareAndSwap(nil, &err)
 	s.stop(err)
 }

@@ -52,7 +52,7 @@ func (c Config) share() (record, error) {
 	}
 	if r.Ticket == "" && !c.complete(c.files()) {
 		return r, fmt.Errorf("there is no store to share with other controllers; demote this controller and promote it again, "+
-			"restore a backup (`ciao store restore`), or remove controller.store.listen to begin with an empty store: %w", store.ErrNotFound)
+			"or restore a backup (`ciao store restore`) if the others are gone too: %w", store.ErrNotFound)
 	}
 	if r.Token == "" {
 		r.Token = rand.Text()
