@@ -129,7 +129,7 @@ func (d *succession) useLoneRelease(machines []computer) {
 	login := filepath.Join(d.files, "olga.pem")
 	d.ciao("create", "certificate", "olga", "--operator", "--file", login)
 	d.loggedIn = true
-	d.ciao("login", login)
+	d.ciao("login", "--name", "olga", login)
 	roots, err := certs.LoadPool(d.first.Root + "/etc/ciao/pki/web-self-signed.pem")
 	require.NoError(d, err)
 	d.web = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "cloud.test"}, DisableKeepAlives: true}}
@@ -222,7 +222,7 @@ func (d *succession) loseQuorum(survivor computer, others ...computer) {
 	}
 	for _, c := range others {
 		machinetest.Eventually(d, "a former controller refuses requests", settleLimit, func() bool {
-			_, err := d.try("--controller", c.address, "list", "tenants")
+			_, err := d.try("--context", "olga", "--controller", c.address, "list", "tenants")
 			return err != nil && strings.Contains(err.Error(), "no longer a controller")
 		})
 	}
