@@ -29,7 +29,7 @@ func badControllers(count int) error {
 	return fmt.Errorf("%w: --controllers must be 1, 3 or 5, it is %d", cluster.ErrInvalid, count)
 }
 
-// port returns the node's port for the daemon whose default port is usual.
+// port offsets a daemon's default port by the node's number, because all nodes share one host.
 func (n node) port(usual int) int { return usual + portStride*(n.number-1) }
 
 func (n node) address(usualPort int) string {

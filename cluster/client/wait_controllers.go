@@ -21,8 +21,8 @@ const (
 )
 
 // AwaitPromotion waits until each of the controllers votes, or is a learner on standby, and returns
-// all controllers. It calls progress when one of them has had a new reason to wait for some
-// seconds. It waits for a cluster that is unreachable, as during the restart of its first
+// all controllers. It calls progress when a controller has been blocked on the same step for three
+// seconds. It retries while the cluster is unreachable, as during the restart of its first
 // controller.
 func (c *Client) AwaitPromotion(ctx context.Context, promoted []api.Controller, progress func(api.Controller)) ([]api.Controller, error) {
 	return c.awaitControllers(ctx, "promotion", promoted, progress, func(_ context.Context, now api.Controller, gone bool) (bool, error) {

@@ -133,7 +133,7 @@ func (e Environment) RestoreStore(ctx context.Context, name string, may backupfi
 	return found, kept, err
 }
 
-// replace replaces the store's contents with rows, and makes this machine its only embedded member.
+// replace overwrites the store with the rows of a backup, and revokes all other controllers.
 func (e Environment) replace(ctx context.Context, rows iter.Seq2[store.RawRow, error], force bool) (kept string, err error) {
 	former := e.storedControllers(ctx)
 	if err := e.checkOthersStopped(ctx, former); err != nil {

@@ -105,9 +105,9 @@ func (d controllerDaemon) watchRevocation(ctx context.Context) error {
 	}
 }
 
-// checkRevocation consults this machine's list, and the other controllers, because the launcher may
-// still follow the old store. A restored controller is no longer one of its members, so it is
-// enough to ask while a member is unreached.
+// checkRevocation checks the local revocation list, which may be stale, and then asks the other
+// controllers. It asks only while an etcd peer is unreachable, because a restored controller always
+// looks unreachable to the old etcd cluster.
 func (d controllerDaemon) checkRevocation(ctx context.Context) error {
 	own, err := certs.LoadCertificate(d.Config.PKI.CertificateFile(config.ControllerCertificate))
 	if err == nil && d.revoked.Check(own) != nil {
@@ -159,8 +159,8 @@ func (d controllerDaemon) serveOn(ctx context.Context, db *store.DB) error {
 	return d.serve(ctx, listener, db, durable{db}.Run)
 }
 
-// awaitStore opens the store, and refuses requests with the reason meanwhile. It retries after the
-// transient errors, however long that takes. It returns nil if ctx ends first.
+// awaitStore opens the store, retrying on the given errors until ctx ends; db is nil in that case.
+// Until then, the API answers 503 with the reason.
 func (d controllerDaemon) awaitStore(ctx context.Context, reason string, transient ...error) (db *store.DB, err error) {
 	err = d.refuseWhile(ctx, cluster.CauseNoQuorum, reason, func(ctx context.Context) (err error) {
 		for {

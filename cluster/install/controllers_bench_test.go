@@ -72,7 +72,7 @@ func (c *trio) measureDeaths(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// chooseLeader restarts leaders until one does, or does not, share a machine with the only CNCI.
+// chooseLeader forces elections until the leader is on the CNCI's machine (withCNCI), or is not.
 func (c *trio) chooseLeader(withCNCI bool) computer {
 	for {
 		c.awaitHealth()

@@ -191,8 +191,8 @@ func (d *succession) works(edition string, controllers ...computer) {
 	}
 }
 
-// loseQuorum stops two of three controllers, and recovers as the manual says. Then
-// they return.
+// loseQuorum stops two of three controllers, recovers as the manual says, and checks that the two
+// refuse requests when they start again.
 func (d *succession) loseQuorum(survivor computer, others ...computer) {
 	backup := filepath.Join(d.files, "survivor.backup")
 	d.first = survivor

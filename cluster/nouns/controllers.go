@@ -44,7 +44,7 @@ func controllerState(c api.Controller) string {
 	return "up"
 }
 
-// AfterPromotion returns notes for the operator on the outcome of a promotion, one per line.
+// AfterPromotion returns the warnings and the summary that `ciao promote node` prints.
 func AfterPromotion(all []api.Controller, nodes []api.Node) []string {
 	var lines, old []string
 	for _, c := range all {

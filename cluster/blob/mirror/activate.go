@@ -11,8 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// activateUploads activates the stored uploads that need not wait any longer. It returns the time
-// at which the next upload's wait ends.
+// activateUploads marks an uploaded image as active once a second controller has a copy, no other
+// controller is up, or the wait for a copy has timed out. It returns the next such deadline.
 func (m *Mirror) activateUploads(ctx context.Context, view store.Reader, stored map[string]bool) (due time.Time, err error) {
 	alone := !slices.ContainsFunc(m.peers(view, ""), func(p peer) bool { return p.up })
 	var ready []cluster.Image

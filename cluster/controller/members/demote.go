@@ -92,8 +92,8 @@ func CheckReplace(r store.Reader, node string) error {
 	return CheckRelease(r, node)
 }
 
-// Membership returns the reason why a node must keep its controller running. It is empty unless
-// that controller is a member of a replicated store.
+// Membership explains why a node cannot stop its controller yet, such as "it is a voter". It
+// returns "" if the node has no copy of the store.
 func Membership(r store.Reader, node string) string {
 	all := load(r)
 	if e, _ := all.find(node); isMember(e) {

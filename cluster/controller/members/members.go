@@ -126,8 +126,8 @@ func (m *Manager) Announce(ctx context.Context) error {
 	})
 }
 
-// expired reports whether a promotion is too old. A promotion dated in the future also counts as
-// expired, so that setting the clock back cannot keep it open.
+// expired reports whether a promotion has timed out. A start time far in the future counts too, so
+// that a clock change cannot extend the time in which a node may fetch the CA's key.
 func expired(c cluster.Controller, now time.Time, window time.Duration) bool {
 	return now.Sub(c.Since).Abs() >= window
 }

@@ -87,8 +87,8 @@ func (n *network) follow() {
 	n.agent = serving
 }
 
-// resend makes unconfirmed configurations due at once, because the last scheduler may have lost
-// them.
+// resend schedules an immediate retry of unacknowledged CNCI configurations, which the previous
+// scheduler may have dropped.
 func (n *network) resend() {
 	for _, a := range n.agents {
 		if a.flight != nil {

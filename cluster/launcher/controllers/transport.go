@@ -21,8 +21,8 @@ type Transport struct {
 	Patience time.Duration
 }
 
-// stallFactor times the patience is how long a body may be silent. Its controller has then probably
-// died, and a download can resume at another one.
+// A read of a response body times out after stallFactor × Patience, so that a download from a dead
+// controller can resume at another one.
 const stallFactor = 10
 
 // outcome is the end of the request to one controller.

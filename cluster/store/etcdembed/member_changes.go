@@ -71,7 +71,7 @@ func (s *Server) voters() (ids []uint64) {
 	return ids
 }
 
-// Learner reports whether this member has no vote, as far as it has applied the log.
+// Learner reports whether this member is a non-voting learner. The answer may be stale.
 func (s *Server) Learner() bool { return !slices.Contains(s.voters(), s.ID()) }
 
 // Members returns the members in order of their ids. It needs a quorum.

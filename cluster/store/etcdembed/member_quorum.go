@@ -38,7 +38,7 @@ func (m *member) patience() time.Duration { return m.election * 3 / 2 }
 type term struct {
 	leader uint64
 	over   chan struct{} // closed when the next term begins
-	// proposals is canceled shortly after the term ends, to abandon the term's unapplied proposals.
+	// proposals is canceled soon after a leader change, so that pending writes fail quickly.
 	proposals context.Context
 	abandon   context.CancelFunc
 }
@@ -86,9 +86,9 @@ func (m *member) watchLeader() {
 // progress is a member's place in the log.
 type progress struct{ applied, committed uint64 }
 
-// nudge proposes an empty entry if the member is behind and has made no progress since last. etcd
-// counts a snapshot as applied only with the next entry, and refuses proposals while the member
-// seems far behind. In an idle store, the member could otherwise not write until a peer does.
+// nudge works around a stall in etcd. After a member restores a Raft snapshot, etcd rejects its
+// writes as "too far behind" until the next log entry arrives, which never happens in an idle
+// cluster. So nudge appends an empty entry if the member has not advanced since the last call.
 func (m *member) nudge(last progress) progress {
 	now, id := progress{m.raft().AppliedIndex(), m.raft().CommittedIndex()}, m.ID()
 	if now == last && now.applied < now.committed && m.raft().Lead() != 0 {
