@@ -14,6 +14,9 @@ type inflight struct {
 	// turns make transactions that were refused because of the same row try one after the other.
 	turns [64]chan struct{}
 	seed  maphash.Seed
+	// queued counts, by row, the Updates that hold a turn or wait for one. Later writers of the row
+	// queue behind them, or a writer in a loop would starve them.
+	queued map[rowID]int
 }
 
 // sharing is who uses a row: one writer, or several readers.
@@ -28,25 +31,42 @@ type flight struct {
 	done chan struct{}
 }
 
-// refusal says what to wait for. With a nil channel there is nothing to wait for, because only the
-// snapshot was old.
+// refusal says what to wait for. With a nil channel there is only the turn to wait for: the
+// snapshot was old, or other Updates are queued for the row.
 type refusal struct {
 	row  rowID
 	done <-chan struct{}
 }
 
 func newInflight() inflight {
-	in := inflight{rows: map[rowID]*sharing{}, seed: maphash.MakeSeed()}
+	in := inflight{rows: map[rowID]*sharing{}, seed: maphash.MakeSeed(), queued: map[rowID]int{}}
 	for i := range in.turns {
 		in.turns[i] = make(chan struct{}, 1)
 	}
 	return in
 }
 
-// admit admits a transaction, or says why not.
-func (db *DB) admit(tx *transaction) (*flight, refusal) {
+// admit admits a transaction, or says why not. The first refusal queues its Update.
+func (db *DB) admit(tx *transaction, t *turn) (*flight, refusal) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
+	if r, refused := db.refuse(tx, t); refused {
+		if t.row == nil {
+			t.row = &r.row
+			db.inflight.queued[r.row]++
+		}
+		return nil, r
+	}
+	f := &flight{tx, make(chan struct{})}
+	for id := range tx.seen {
+		_, writes := tx.at[id]
+		db.inflight.add(id, f, writes)
+	}
+	return f, refusal{}
+}
+
+// refuse reports whether a transaction must wait or run again. The caller holds db.mu.
+func (db *DB) refuse(tx *transaction, t *turn) (refusal, bool) {
 	current := db.current.Load()
 	for id, revision := range tx.seen {
 		var now Revision
@@ -55,18 +75,13 @@ func (db *DB) admit(tx *transaction) (*flight, refusal) {
 		}
 		_, writes := tx.at[id]
 		if done := db.inflight.blocks(id, writes); done != nil {
-			return nil, refusal{id, done}
+			return refusal{id, done}, true
 		}
-		if now != revision {
-			return nil, refusal{id, nil}
+		if now != revision || writes && t.row == nil && db.inflight.queued[id] > 0 {
+			return refusal{id, nil}, true
 		}
 	}
-	f := &flight{tx, make(chan struct{})}
-	for id := range tx.seen {
-		_, writes := tx.at[id]
-		db.inflight.add(id, f, writes)
-	}
-	return f, refusal{}
+	return refusal{}, false
 }
 
 // land ends a transaction.
@@ -119,7 +134,10 @@ func (in *inflight) add(id rowID, f *flight, writes bool) {
 }
 
 // turn is an Update's place among those refused because of a row.
-type turn struct{ held chan struct{} }
+type turn struct {
+	row  *rowID // nil before the first refusal
+	held chan struct{}
+}
 
 // wait takes a turn, if the Update has none, and then waits until the reason of its refusal is
 // gone.
@@ -145,7 +163,16 @@ func (t *turn) wait(ctx context.Context, in *inflight, r refusal) error {
 	}
 }
 
-func (t *turn) end() {
+// endTurn removes an Update from its queue.
+func (db *DB) endTurn(t *turn) {
+	if t.row == nil {
+		return
+	}
+	db.mu.Lock()
+	if db.inflight.queued[*t.row]--; db.inflight.queued[*t.row] == 0 {
+		delete(db.inflight.queued, *t.row)
+	}
+	db.mu.Unlock()
 	if t.held != nil {
 		<-t.held
 	}

@@ -19,7 +19,7 @@ func (db *DB) Update(ctx context.Context, fn func(Tx) error) (Revision, error) {
 	ctx, cancel := db.bound(ctx)
 	defer cancel()
 	var turn turn
-	defer turn.end()
+	defer db.endTurn(&turn)
 	for lost := 0; lost < maxAttempts; {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
@@ -37,7 +37,7 @@ func (db *DB) Update(ctx context.Context, fn func(Tx) error) (Revision, error) {
 		if err := checkCommit(c); err != nil {
 			return 0, err
 		}
-		flight, wait := db.admit(tx)
+		flight, wait := db.admit(tx, &turn)
 		if flight == nil {
 			if err := turn.wait(ctx, &db.inflight, wait); err != nil {
 				return 0, err
