@@ -57,8 +57,8 @@ func TestMachineGateStopsASkippedSuite(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
 	}
-	failed, err := gitlab(t)["gate"].run(t, workspace(t), 0, "--fail-fast --skip ^quota/")
-	if err == nil || !slices.Equal(failed, []string{"quota/SetAndRead", "quota/Usage", "quota/Refusal"}) {
+	failed, err := gitlab(t)["gate"].run(t, workspace(t), 0, "--fail-fast --skip ^smoke/") // the first suite is always in the first shard
+	if err == nil || !slices.Equal(failed, []string{"smoke/Workloads", "smoke/Nodes", "smoke/TwoTenants", "smoke/Machine"}) {
 		t.Errorf("the gate ended with %v, and its report names %v", err, failed)
 	}
 }
