@@ -57,6 +57,8 @@ const (
 
 	FeatureControllers Feature = "controllers" // it learns their addresses, and can be promoted
 	FeatureAnyNode     Feature = "any_node"    // it confirms the fencing token before a guest uses a disk
+
+	FeatureMoves Feature = "moves"
 )
 
 // Features are those of this program.
@@ -70,7 +72,7 @@ func Features() []Feature {
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
 		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups,
-		FeatureIngress, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode,
+		FeatureIngress, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
 	}
 }
 

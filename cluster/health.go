@@ -177,7 +177,7 @@ func (i Instance) ChecksByCommand() bool { return i.Spec.Health.RunsCommand() }
 
 // Ready reports whether the instance runs, is to keep running, and passes its checks.
 func (i Instance) Ready() bool {
-	return i.State == Active && i.Desired == WantActive &&
+	return i.State == Active && i.Desired == WantActive && !i.Departing &&
 		(!i.Probed() || i.Probe.Status == HealthPassing) &&
 		(!i.ChecksByCommand() || i.Check.Status == HealthPassing)
 }
@@ -188,6 +188,8 @@ func (i Instance) Unready() string {
 	switch {
 	case i.State != Active || i.Desired != WantActive || i.Ready():
 		return ""
+	case i.Departing:
+		return "it is moving to another node"
 	case i.Probe.Fails():
 		return cmp.Or(i.Probe.Reason, "it fails its health check")
 	case i.Check.Fails():

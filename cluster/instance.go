@@ -79,6 +79,11 @@ type Instance struct {
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data
 	Purge     bool   `json:"purge,omitempty"`     // deleting: its data is erased, not kept as a Deletion
 
+	// a move is about to stop it, so it is not ready and gets no new connections
+	Departing bool `json:"departing,omitempty"`
+	// id of the committed Move whose data Node has yet to install; it gets no command until then
+	Arriving string `json:"arriving,omitempty"`
+
 	Resize *Resize `json:"resize,omitempty"`
 
 	Member Membership `json:"member,omitzero"` // of its service

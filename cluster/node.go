@@ -58,6 +58,9 @@ type Node struct {
 	Evacuated bool `json:"evacuated,omitempty"`
 	// the evacuation also moves instances with local data, which they lose
 	DiscardData bool `json:"discard_data,omitempty"`
+	// the evacuation moves local data to other nodes, with MoveOptions
+	WithData    bool        `json:"with_data,omitempty"`
+	MoveOptions MoveOptions `json:"move_options,omitzero"`
 	// it is evacuated because its machine asked to leave, and not by an operator
 	Leaving bool `json:"leaving,omitempty"`
 	// this store has not yet seen its whole inventory

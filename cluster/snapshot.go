@@ -80,7 +80,8 @@ type Snapshot struct {
 	Parts    []Part       `json:"parts,omitempty"`
 	SizeMiB  int64        `json:"size_mib,omitempty"` // what it counts against disk_mib
 	Warnings []string     `json:"warnings,omitempty"`
-	Pause    Duration     `json:"pause,omitempty"` // how long its instances were paused
+	Pause    Duration     `json:"pause,omitempty"`    // how long its instances were paused
+	Arriving string       `json:"arriving,omitempty"` // see Instance.Arriving
 	// for a before-rollback snapshot: the id of the restore that waits for it
 	Restore string    `json:"restore,omitempty"`
 	Created time.Time `json:"created"`

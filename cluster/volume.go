@@ -27,7 +27,7 @@ type Volume struct {
 	// empty is StorageLocal, or undecided as long as Content is
 	Storage Storage `json:"storage,omitempty"`
 	// in shared storage: grows with each instance that gets the volume, and with each node that the
-	// instance is placed on
+	// instance is placed on; of a local volume: grows with each move
 	Token    uint64        `json:"token,omitempty"`
 	SizeMiB  int64         `json:"size_mib"`
 	Image    *ImageContent `json:"image,omitempty"`  // that it began as a copy of
@@ -62,6 +62,7 @@ type Volume struct {
 	DeclaredMiB int64 `json:"declared_mib,omitempty"`
 
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data
+	Arriving  string `json:"arriving,omitempty"`  // see Instance.Arriving
 	Growing   bool   `json:"growing,omitempty"`   // its disk is still smaller than SizeMiB
 	NoBackup  bool   `json:"no_backup,omitempty"` // backups leave it out
 	Purge     bool   `json:"purge,omitempty"`     // deleting: its data is erased, not kept as a Deletion

@@ -68,6 +68,7 @@ func (c Config) features() []cluster.Feature {
 		cluster.FeatureUndelete:  c.Worker == nil || c.Trash == nil,
 		cluster.FeatureSnapshots: c.Worker == nil,
 		cluster.FeatureBackups:   c.Worker == nil || ok && !backups.CanBackUp(),
+		cluster.FeatureMoves:     true,
 		cluster.FeatureIngress:   c.Ingress == nil,
 	}
 	return slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return lacks[f] })

@@ -81,6 +81,8 @@ type Inventory struct {
 	Evicted []string `cbor:"110,keyasint,omitempty"`
 	// the node has at least one snapshot; a task lists them
 	HasSnapshots bool `cbor:"111,keyasint,omitempty"`
+	// the tokens of those Volumes that a move has brought, by id
+	Tokens map[string]uint64 `cbor:"112,keyasint,omitempty"`
 }
 
 // InstanceReport is the state of one instance, in the body of InstanceState (agent, netagent →

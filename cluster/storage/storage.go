@@ -77,3 +77,17 @@ type Grower interface {
 	// a directory volume, and returns cluster.ErrNotFound if the volume does not exist.
 	Grow(ctx context.Context, id string, mib int64) error
 }
+
+// Successor is a Fencer whose volumes can pass from a running instance to its live migration, which
+// opens them before it may use them.
+type Successor interface {
+	Fencer
+
+	// Holders lists the clients that have a volume open. Call it before the migration's target
+	// opens the volume.
+	Holders(ctx context.Context, id string) ([]string, error)
+
+	// Succeed takes the place of Fence after such a migration. It cuts off those holders, and no
+	// other client. Confirm follows it.
+	Succeed(ctx context.Context, id string, token uint64, holders []string) error
+}

@@ -114,6 +114,8 @@ var migrations = []store.Migration{
 	{Number: 12, Name: "ingress", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds the tables of controllers and their settings.
 	{Number: 13, Name: "controllers", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the table of moves, and their fields of instances, volumes, snapshots and nodes.
+	{Number: 14, Name: "moves", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -35,6 +35,8 @@ type Request struct {
 
 	Maintain *Maintain `json:"maintain,omitempty"`
 	Probe    *Probe    `json:"probe,omitempty"`
+
+	Move *Move `json:"move,omitempty"`
 }
 
 // Repository returns the repository that the task opens, or nil.
@@ -71,6 +73,12 @@ type Result struct {
 	Initialized bool       `json:"initialized,omitempty"` // Maintain with Init: it has created the repository
 	Damage      string     `json:"damage,omitempty"`      // Maintain: damage found by pruning or verifying
 	Missing     []string   `json:"missing,omitempty"`     // Maintain with Expect
+
+	// see MoveStep
+	Port      uint16    `json:"port,omitempty"`
+	Live      bool      `json:"live,omitempty"`
+	Installed bool      `json:"installed,omitempty"`
+	Attempts  []Attempt `json:"attempts,omitempty"`
 }
 
 // Report receives a task's progress. It never blocks, and may be called from any goroutine.
