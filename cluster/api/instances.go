@@ -58,6 +58,7 @@ type Instance struct {
 	SecurityGroups []string `json:"security_groups,omitempty" doc:"names of the security groups that it is a member of"`
 
 	Restore string `json:"restore,omitempty" doc:"id of the restore that it waits for before it starts"`
+	Move    string `json:"move,omitempty" doc:"id of the unfinished move that takes it to another node"`
 
 	KeptFor cluster.Duration `json:"kept_for,omitempty" doc:"how long its local data can be undeleted after a deletion, at most; missing if it cannot"`
 

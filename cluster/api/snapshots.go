@@ -29,6 +29,7 @@ type Snapshot struct {
 	Parts       []cluster.Part       `json:"parts"`
 	SizeMiB     int64                `json:"size_mib" doc:"what it counts against the quota disk_mib"`
 	Node        string               `json:"node" doc:"id of the node that has it; empty if all of it is in Ceph"`
+	Move        string               `json:"move,omitempty" doc:"id of the unfinished move that takes it to another node"`
 	Pause       cluster.Duration     `json:"pause,omitempty" doc:"how long its instances were paused"`
 	Warnings    []string             `json:"warnings,omitempty"`
 	Created     time.Time            `json:"created"`

@@ -52,6 +52,7 @@ type Volume struct {
 	KeptFor cluster.Duration `json:"kept_for,omitempty" doc:"how long it can be undeleted after a deletion, at most; missing if it cannot"`
 
 	Restore string `json:"restore,omitempty" doc:"id of the restore that it waits for"`
+	Move    string `json:"move,omitempty" doc:"id of the unfinished move that takes it to another node"`
 
 	BackedUp time.Time `json:"backed_up,omitzero" doc:"the instant of its newest backup"`
 
