@@ -15,14 +15,16 @@ func (m Machine) Args() ([]string, error) {
 	}
 	var a args
 	a.base(m)
-	for _, fd := range m.FDs {
-		a.add("-add-fd", fmt.Sprintf("fd=%d,set=%[1]d", fd))
-	}
+	a.files(m.FDs)
 	a.boot(m)
 	a.diskPorts(m.DiskPorts)
 	taken := 0
 	for i, d := range m.Disks {
-		a.disk(i, d, m.Boot.Kernel == "", taken)
+		port, fixed := m.Ports[d.ID]
+		if !fixed {
+			port = taken
+		}
+		a.disk(i, d, m.Boot.Kernel == "", port)
 		if d.Removable {
 			taken++
 		}
@@ -44,6 +46,12 @@ func (m Machine) Args() ([]string, error) {
 	return a.list, nil
 }
 
+func (a *args) files(fds []int) {
+	for _, fd := range fds {
+		a.add("-add-fd", fmt.Sprintf("fd=%d,set=%[1]d", fd))
+	}
+}
+
 func (a *args) monitors(m Machine) {
 	var sockets []string
 	for _, path := range m.Monitors {
@@ -62,7 +70,13 @@ func (a *args) monitors(m Machine) {
 type args struct{ list []string }
 
 // Nodes of the block layer that are UEFI's two halves.
-const codeNode, varsNode = "uefi-code", "uefi-vars"
+const (
+	codeNode      = "uefi-code"
+	VariablesNode = "uefi-vars"
+)
+
+// sandbox keeps a guest from making QEMU run programs, gain privileges or change its scheduling.
+const sandbox = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"
 
 func (a *args) add(words ...string) { a.list = append(a.list, words...) }
 
@@ -74,22 +88,23 @@ func (a *args) base(m Machine) {
 	}
 	machine := kind + ",usb=off,vmport=off"
 	if m.Boot.UEFI != nil {
-		machine += ",pflash0=" + codeNode + ",pflash1=" + varsNode
+		machine += ",pflash0=" + codeNode + ",pflash1=" + VariablesNode
+	}
+	memory := strconv.Itoa(m.MemoryMiB) + "M"
+	if m.Padded {
+		memory = strconv.Itoa(m.MemoryMiB<<10+paddingKiB) + "K"
 	}
 	if m.usesVirtiofs() {
 		machine += ",memory-backend=ram"
-		a.add("-object", fmt.Sprintf("memory-backend-memfd,id=ram,size=%dM,share=on", m.MemoryMiB))
+		a.add("-object", fmt.Sprintf("memory-backend-memfd,id=ram,size=%s,share=on", memory))
 	}
 	a.add("-name", "guest="+escape(m.Name)+",debug-threads=on")
 	if m.UUID != "" {
 		a.add("-uuid", m.UUID)
 	}
 	a.add("-machine", machine, "-accel", accel, "-cpu", cpu,
-		"-smp", strconv.Itoa(m.VCPUs), "-m", strconv.Itoa(m.MemoryMiB)+"M",
-		"-nodefaults", "-no-user-config", "-display", "none", "-vga", "none",
-		// The guest must not be able to make QEMU run programs, gain privileges or change its
-		// scheduling.
-		"-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny",
+		"-smp", strconv.Itoa(m.VCPUs), "-m", memory,
+		"-nodefaults", "-no-user-config", "-display", "none", "-vga", "none", "-sandbox", sandbox,
 		"-object", "rng-random,id=rng0,filename=/dev/urandom", "-device", "virtio-rng-pci,rng=rng0")
 	if m.NoShutdown {
 		a.add("-no-shutdown")
@@ -130,7 +145,7 @@ func (a *args) boot(m Machine) {
 		}
 	case b.UEFI != nil:
 		a.flash(codeNode, b.UEFI.Code, true)
-		a.flash(varsNode, b.UEFI.Vars, false)
+		a.flash(VariablesNode, b.UEFI.Vars, false)
 	}
 	if m.Boot.Firmware != "" {
 		a.add("-bios", m.Boot.Firmware)

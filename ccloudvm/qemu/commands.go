@@ -18,6 +18,9 @@ const (
 	Panicked Status = "guest-panicked"
 	IOError  Status = "io-error" // paused after a disk error
 	PreStart Status = "prelaunch"
+	// Migrating is a guest that is paused for the end of a migration; Migrated one that has left.
+	Migrating Status = "finish-migrate"
+	Migrated  Status = "postmigrate"
 	// InternalError is a guest that KVM cannot run any further. It cannot continue.
 	InternalError Status = "internal-error"
 )
@@ -47,6 +50,15 @@ func (m *Monitor) Pause(ctx context.Context) error { return m.Raw(ctx).Stop() }
 
 // Continue lets the virtual CPUs run again.
 func (m *Monitor) Continue(ctx context.Context) error { return m.Raw(ctx).Cont() }
+
+// HoldAtShutdown makes QEMU stay in the state [Off] when the guest powers off, or exit as usual.
+func (m *Monitor) HoldAtShutdown(ctx context.Context, hold bool) error {
+	action := "poweroff"
+	if hold {
+		action = "pause"
+	}
+	return m.Execute(ctx, "set-action", map[string]any{"shutdown": action}, nil)
+}
 
 // Reset restarts the guest without asking it.
 func (m *Monitor) Reset(ctx context.Context) error { return m.Raw(ctx).SystemReset() }

@@ -25,19 +25,28 @@ func Dial(ctx context.Context, path string) (*Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to QEMU: %w", err)
 	}
+	m, err := Connect(ctx, conn)
+	if err != nil {
+		return nil, fmt.Errorf("QMP handshake with %s: %w", path, err)
+	}
+	return m, nil
+}
+
+// Connect is the handshake of [Dial] on an open connection, which it takes over.
+func Connect(ctx context.Context, conn net.Conn) (*Monitor, error) {
 	m := &Monitor{
 		conn: conn, write: make(chan struct{}, 1), pending: make(map[string]chan message),
 		events: newEvents(), ended: make(chan struct{}),
 	}
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 	reader := bufio.NewReader(conn)
-	err = m.greet(reader)
+	err := m.greet(reader)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
 	if err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("QMP handshake with %s: %w", path, timedOut(ctx, err))
+		return nil, timedOut(ctx, err)
 	}
 	go m.read(reader)
 	return m, nil

@@ -200,9 +200,9 @@ func (m *Monitor) children(ctx context.Context, path string) (map[string]bool, e
 	return ids, nil
 }
 
-// freePort is the first port with nothing in it.
-func (m *Monitor) freePort(ctx context.Context, present map[string]bool) (string, error) {
-	taken := map[string]bool{}
+// plugged returns the ids of the devices in disk ports, by port.
+func (m *Monitor) plugged(ctx context.Context, present map[string]bool) (map[string]string, error) {
+	taken := map[string]string{}
 	for id := range present {
 		if strings.HasPrefix(id, diskPortPrefix) {
 			continue
@@ -213,13 +213,22 @@ func (m *Monitor) freePort(ctx context.Context, present map[string]bool) (string
 			if errors.As(err, &refused) { // on no bus, or just going
 				continue
 			}
-			return "", err
+			return nil, err
 		}
 		port, _, _ := strings.Cut(strings.TrimPrefix(bus, peripherals+"/"), "/")
-		taken[port] = true
+		taken[port] = id
+	}
+	return taken, nil
+}
+
+// freePort is the first port with nothing in it.
+func (m *Monitor) freePort(ctx context.Context, present map[string]bool) (string, error) {
+	taken, err := m.plugged(ctx, present)
+	if err != nil {
+		return "", err
 	}
 	for i := range maxDiskPorts {
-		if port := diskPort(i); present[port] && !taken[port] {
+		if port := diskPort(i); present[port] && taken[port] == "" {
 			return port, nil
 		}
 	}

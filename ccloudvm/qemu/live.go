@@ -51,6 +51,15 @@ func (m *Monitor) Resize(ctx context.Context, disk string, bytes int64) error {
 // Grow resizes a disk to at least the given size, and notifies the guest even if the disk was
 // already large enough. It returns false if the machine has no such disk.
 func (m *Monitor) Grow(ctx context.Context, disk string, bytes int64) (bool, error) {
+	sizes, err := m.sizes(ctx)
+	if size, has := sizes[disk]; has {
+		return true, m.Resize(ctx, disk, max(bytes, size))
+	}
+	return false, err
+}
+
+// sizes returns the virtual sizes of the block nodes, by name.
+func (m *Monitor) sizes(ctx context.Context) (map[string]int64, error) {
 	var nodes []struct {
 		Name  string `json:"node-name"`
 		Image struct {
@@ -58,14 +67,13 @@ func (m *Monitor) Grow(ctx context.Context, disk string, bytes int64) (bool, err
 		}
 	}
 	if err := m.Execute(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
-		return false, err
+		return nil, err
 	}
+	sizes := map[string]int64{}
 	for _, node := range nodes {
-		if node.Name == disk {
-			return true, m.Resize(ctx, disk, max(bytes, node.Image.Size))
-		}
+		sizes[node.Name] = node.Image.Size
 	}
-	return false, nil
+	return sizes, nil
 }
 
 // SnapshotDisk keeps what a disk holds now inside its qcow2 image.

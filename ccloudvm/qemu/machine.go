@@ -19,12 +19,17 @@ type Machine struct {
 	VCPUs     int // at least 1
 	MemoryMiB int // at least 16
 
+	// Padded adds 8 KiB of memory; see [Hardware.LosesWrites].
+	Padded bool
+
 	Boot  Boot
 	Disks []Disk // /dev/vda, /dev/vdb, ... in this order
 	// DiskPorts is how many PCI Express ports there are, at most 16, that a disk can be plugged
 	// into and pulled out of while the machine runs ([Monitor.AddDisk], [Monitor.RemoveDisk]).
 	// Removable disks take the first of them.
 	DiskPorts int
+	// Ports, if not nil, has the port of every removable disk by its ID; see [Hardware.Ports].
+	Ports map[string]int
 
 	Seed string // path of a cloud-init seed ISO, given to the guest as a read-only CD-ROM
 	NICs []NIC
@@ -73,7 +78,8 @@ type Machine struct {
 	// LoadVM starts from this internal snapshot instead of booting.
 	LoadVM string
 
-	// Incoming starts the machine with nothing in its memory and paused, for [Monitor.Restore].
+	// Incoming starts the machine with nothing in its memory and paused, for [Monitor.Restore] or
+	// [Monitor.Receive].
 	Incoming bool
 
 	// FormerNetwork is for a machine with the state of another one, whose MAC address it does not

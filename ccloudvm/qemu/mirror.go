@@ -45,10 +45,6 @@ func (m *Monitor) MirrorStartsPaused(blocking bool) bool {
 // the target fails only the mirror. If blocking is set, guest writes wait for the target, so the
 // mirror always converges. Always call [Monitor.DropMirrors] afterwards, even after an error.
 func (m *Monitor) StartMirror(ctx context.Context, disk string, target *os.File, blocking bool) error {
-	source, err := m.written(ctx, disk)
-	if err != nil {
-		return err
-	}
 	id := mirrorPrefix + disk
 	var added struct {
 		Set int `json:"fdset-id"`
@@ -61,6 +57,16 @@ func (m *Monitor) StartMirror(ctx context.Context, disk string, target *os.File,
 	if err := m.Execute(ctx, "blockdev-add", node, nil); err != nil {
 		return err
 	}
+	return m.RunMirror(ctx, disk, blocking)
+}
+
+// RunMirror is [Monitor.StartMirror] for the target of [Monitor.ConnectMirror].
+func (m *Monitor) RunMirror(ctx context.Context, disk string, blocking bool) error {
+	source, err := m.written(ctx, disk)
+	if err != nil {
+		return err
+	}
+	id := mirrorPrefix + disk
 	job := map[string]any{"job-id": id, "device": source, "target": id, "sync": "full", "buf-size": mirrorBuffer, "auto-dismiss": false}
 	if blocking {
 		job["copy-mode"] = "write-blocking"

@@ -3,7 +3,6 @@ package qemu
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -80,7 +79,7 @@ func (m *Monitor) pipeState(ctx context.Context, command string, its, ours *os.F
 
 // moveState has QEMU write or read a state. handed, if any, is closed once QEMU has the file.
 func (m *Monitor) moveState(ctx context.Context, command string, file *os.File, handed io.Closer) error {
-	if err := m.executeWith(ctx, file, "getfd", map[string]any{"fdname": stateFD}, nil); err != nil {
+	if err := m.give(ctx, stateFD, file); err != nil {
 		return err
 	}
 	if handed != nil {
@@ -97,19 +96,13 @@ func (m *Monitor) awaitState(ctx context.Context) error {
 	tick := time.NewTicker(stateEvery)
 	defer tick.Stop()
 	for {
-		var progress struct {
-			Status string
-			Reason string `json:"error-desc"`
-		}
-		err := m.Execute(ctx, "query-migrate", nil, &progress)
+		progress, err := m.Migration(ctx)
 		switch {
 		case errors.Is(err, ErrUnresponsive) && ctx.Err() == nil: // it reads from a slow disk
 		case err != nil:
 			return err
-		case progress.Status == "completed":
-			return nil
-		case progress.Status == "failed" || progress.Status == "cancelled":
-			return fmt.Errorf("migration of the machine state: %s", strings.TrimSpace(progress.Status+" "+progress.Reason))
+		case progress.Completed(), progress.Err() != nil:
+			return progress.Err()
 		}
 		select {
 		case <-tick.C:
