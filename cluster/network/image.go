@@ -41,6 +41,10 @@ type Link struct {
 	Master string
 	Up     bool
 
+	// Parked marks the tap of a VM that is migrating to this node. It has no alias yet, and exists
+	// only while QEMU has it open. It is left alone until it is wanted.
+	Parked bool
+
 	// of a VXLAN device
 	Key   uint32
 	Local netip.Addr // where its frames come from

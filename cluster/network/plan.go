@@ -43,7 +43,7 @@ func planRemovals(current, wanted Image) (steps []Step) {
 	links := sortedLinks(current.Links)
 	slices.Reverse(links)
 	for _, link := range links {
-		if want, ok := wanted.Links[link.Name]; !ok || link.remake(want) {
+		if want, ok := wanted.Links[link.Name]; !ok && !link.Parked || ok && link.remake(want) {
 			steps = append(steps, DelLink{link.Name})
 		}
 	}

@@ -160,6 +160,8 @@ func ours(links []netlink.Link) map[string]network.Link {
 		switch link := link.(type) {
 		case *netlink.Bridge:
 			read.MAC = attrs.HardwareAddr.String()
+		case *netlink.Tuntap:
+			read.Parked = link.NonPersist && attrs.Alias == ""
 		case *netlink.Vxlan:
 			local, _ := netip.AddrFromSlice(link.SrcAddr)
 			read.Key, read.Local, read.Port = uint32(link.VxlanId), local.Unmap(), uint16(link.Port)

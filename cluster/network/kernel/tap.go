@@ -16,9 +16,9 @@ import (
 // tunDevice is where taps are opened (tuntap(4)).
 const tunDevice = "/dev/net/tun"
 
-// OpenTap opens a port of kind tap, which Apply must have made. Whoever reads from it is the
-// virtual machine. Packets have a header that leaves checksums and segmentation to the machine's
-// device (IFF_VNET_HDR).
+// OpenTap opens a port of kind tap. If Apply has not made it yet, the tap is parked: it passes no
+// frames until Apply wants it, and it disappears when it is closed. Packets have a header that
+// leaves checksums and segmentation to the machine's device (IFF_VNET_HDR).
 func (n *Node) OpenTap(_ context.Context, name string) (*os.File, error) {
 	namespace, err := netns.Open(n.Namespace())
 	if err != nil {
