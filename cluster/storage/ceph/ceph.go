@@ -29,16 +29,16 @@ type Config struct {
 	Keyring       string // path of the file with the user's key, readable only for root
 }
 
-// Driver implements storage.Driver, storage.Fencer and storage.Prober, for disks.
+// Driver implements storage.Driver, storage.Successor and storage.Prober, for disks.
 type Driver struct {
 	config Config
 	key    storage.Key
 }
 
 var (
-	_ storage.Driver = (*Driver)(nil)
-	_ storage.Fencer = (*Driver)(nil)
-	_ storage.Prober = (*Driver)(nil)
+	_ storage.Driver    = (*Driver)(nil)
+	_ storage.Successor = (*Driver)(nil)
+	_ storage.Prober    = (*Driver)(nil)
 )
 
 // Open reads the key. It does not connect to Ceph, because a node must work without it.

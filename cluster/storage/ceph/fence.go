@@ -65,7 +65,12 @@ func (d *Driver) fence(ctx context.Context, id string, token uint64) error {
 	if err := d.block(ctx, others); err != nil {
 		return err
 	}
-	for _, key := range obsolete {
+	return d.removeKeys(ctx, id, obsolete)
+}
+
+// removeKeys removes keys from an image's metadata.
+func (d *Driver) removeKeys(ctx context.Context, id string, keys []string) error {
+	for _, key := range keys {
 		if _, err := d.rbd(ctx, "image-meta", "remove", d.spec(id), key); err != nil {
 			return err
 		}
