@@ -24,7 +24,7 @@ const period = 100_000
 // Make makes a group, or changes its limits. It returns the files by which a process joins the
 // group: the process writes 0 to each. In version 2 the name begins with the node's [Home].
 func Make(root, name string, limits Limits) (join []string, err error) {
-	quota := strconv.FormatInt(int64(limits.CPU)*period/int64(cluster.VCPU), 10)
+	quota := quotaOf(limits.CPU)
 	memory, pids := strconv.FormatInt(limits.MemoryMiB<<20, 10), strconv.FormatInt(limits.Pids, 10)
 	// version 2 (kernel, admin-guide/cgroup-v2)
 	if _, err := os.Stat(filepath.Join(root, "cgroup.controllers")); err == nil {
@@ -68,6 +68,19 @@ func Raise(root, name string, limits Limits) error {
 		}
 	}
 	return nil
+}
+
+// LimitCPU changes only the CPU limit of a group.
+func LimitCPU(root, name string, cpu cluster.CPU) error {
+	name = find(root, name)
+	if _, err := os.Stat(filepath.Join(root, "cgroup.controllers")); err != nil { // version 1
+		return write(filepath.Join(root, "cpu", name, "cpu.cfs_quota_us"), quotaOf(cpu))
+	}
+	return write(filepath.Join(root, name, "cpu.max"), quotaOf(cpu)+" "+strconv.Itoa(period))
+}
+
+func quotaOf(cpu cluster.CPU) string {
+	return strconv.FormatInt(int64(cpu)*period/int64(cluster.VCPU), 10)
 }
 
 // makeOne makes a directory of a hierarchy and writes to files there.

@@ -42,6 +42,8 @@ type copier struct {
 	inPause  []driver.DiskCopy
 	idle     []driver.DiskCopy // nothing writes to From
 
+	remote *sender // the targets are on another node; nil if they are the files To
+
 	record   copyRecord
 	blocking bool          // the guest's writes wait for the mirrors
 	pause    time.Duration // the longest pause so far
@@ -139,8 +141,11 @@ func (c *copier) choose(ctx context.Context, monitor *qemu.Monitor) error {
 }
 
 func nodeOf(one driver.DiskCopy) string {
-	if one.Role == cluster.PartRootDisk {
+	switch one.Role {
+	case cluster.PartRootDisk:
 		return rootNode
+	case cluster.PartVariables:
+		return qemu.VariablesNode
 	}
 	return diskID(one.Volume)
 }
@@ -161,8 +166,7 @@ func (c *copier) whilePaused(ctx context.Context, freeze bool, do func(context.C
 		defer c.Pausing()()
 	}
 	begun := time.Now()
-	limited, cancel := context.WithTimeoutCause(ctx, c.MaxPause,
-		fmt.Errorf("%w: the copy needs a pause of more than %s; raise snapshot.max_pause, or try again when the guest writes less", cluster.ErrConflict, c.MaxPause))
+	limited, cancel := c.limitPause(ctx)
 	defer cancel()
 	if freeze {
 		if err = c.record.set(frozen); err == nil {
@@ -181,6 +185,25 @@ func (c *copier) whilePaused(ctx context.Context, freeze bool, do func(context.C
 	err = cmp.Or(err, c.driver.resume(ctx, c.carrier, c.record))
 	c.pause = max(c.pause, time.Since(begun))
 	return err
+}
+
+// limitPause returns a context that ends after MaxPause. It then cuts the streams to another node,
+// because QEMU may be waiting for them.
+func (c *copier) limitPause(ctx context.Context) (context.Context, context.CancelFunc) {
+	limited, cancel := context.WithTimeoutCause(ctx, c.MaxPause, c.pauseTooLong())
+	if c.remote == nil {
+		return limited, cancel
+	}
+	stop := context.AfterFunc(limited, c.remote.relays.cut)
+	return limited, func() { stop(); cancel() }
+}
+
+func (c *copier) pauseTooLong() error {
+	setting := "snapshot.max_pause"
+	if c.remote != nil {
+		setting = "--max-pause"
+	}
+	return fmt.Errorf("%w: the copy needs a pause of more than %s; raise %s, or try again when the guest writes less", cluster.ErrConflict, c.MaxPause, setting)
 }
 
 // stopFor pauses the guest and calls do. The driver's monitor does not interfere: it resumes only

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 )
@@ -33,9 +35,7 @@ func (c *copier) mirror(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	needed, n := limits(accelerator, c.described), int64(len(c.mirrored))
-	needed.MemoryMiB, needed.Pids = needed.MemoryMiB+n*mirrorMemoryMiB, needed.Pids+n*mirrorPids
-	if err := cgroup.Raise(cgroup.Root, c.driver.Group(c.carrier.ID), needed); err != nil {
+	if err := c.driver.allowStreams(c.carrier, accelerator, c.described, len(c.mirrored)); err != nil {
 		return err
 	}
 	for ; ; c.blocking = true {
@@ -47,24 +47,26 @@ func (c *copier) mirror(ctx context.Context) error {
 			return err
 		}
 		c.driver.Logger.Info("the guest writes faster than its disks are copied; slowing its writes down", "instance", c.carrier.ID)
+		if c.remote != nil {
+			c.remote.relays.cut()
+		}
 		if err := c.driver.dropMirrors(ctx, c.carrier); err != nil {
 			return err
 		}
 	}
 }
 
+// allowStreams raises QEMU's limits for a number of mirrors, exports or migrations.
+func (d *Driver) allowStreams(c carrier, accelerator qemu.Accelerator, described description, n int) error {
+	needed := limits(accelerator, described)
+	needed.MemoryMiB, needed.Pids = needed.MemoryMiB+int64(n)*mirrorMemoryMiB, needed.Pids+int64(n)*mirrorPids
+	return cgroup.Raise(cgroup.Root, d.Group(c.ID), needed)
+}
+
 func (c *copier) startMirrors(ctx context.Context) error {
 	start := func(ctx context.Context, monitor *qemu.Monitor) error {
 		for _, one := range c.mirrored {
-			size, err := disk.Size(one.From)
-			if err != nil {
-				return err
-			}
-			target, err := disk.Create(one.To, size)
-			if err != nil {
-				return err
-			}
-			if err := errors.Join(monitor.StartMirror(ctx, nodeOf(one), target, c.blocking), target.Close()); err != nil {
+			if err := c.startMirror(ctx, monitor, one); err != nil {
 				return err
 			}
 		}
@@ -72,6 +74,11 @@ func (c *copier) startMirrors(ctx context.Context) error {
 	}
 	needsPause := false
 	err := c.carrier.talk(ctx, func(monitor *qemu.Monitor) error {
+		if c.remote != nil {
+			if err := c.connectMirrors(ctx, monitor); err != nil {
+				return err
+			}
+		}
 		if needsPause = monitor.MirrorStartsPaused(c.blocking); needsPause {
 			return nil
 		}
@@ -86,6 +93,39 @@ func (c *copier) startMirrors(ctx context.Context) error {
 		}
 		return c.await(ctx, monitor, false, func(mirrors []qemu.Mirror) bool { return all(mirrors, qemu.Mirror.Started) })
 	})
+}
+
+func (c *copier) startMirror(ctx context.Context, monitor *qemu.Monitor, one driver.DiskCopy) error {
+	if c.remote != nil {
+		return monitor.RunMirror(ctx, nodeOf(one), c.blocking)
+	}
+	size, err := disk.Size(one.From)
+	if err != nil {
+		return err
+	}
+	target, err := disk.Create(one.To, size)
+	if err != nil {
+		return err
+	}
+	return errors.Join(monitor.StartMirror(ctx, nodeOf(one), target, c.blocking), target.Close())
+}
+
+// connectMirrors opens the targets on another node. The guest stands still while QEMU waits for
+// them.
+func (c *copier) connectMirrors(ctx context.Context, monitor *qemu.Monitor) error {
+	sockets, err := c.remote.openDisks(ctx, c.mirrored)
+	if err != nil {
+		return err
+	}
+	defer closeAll(sockets)
+	limited, cancel := c.limitPause(ctx)
+	defer cancel()
+	for i, one := range c.mirrored {
+		if err := monitor.ConnectMirror(limited, nodeOf(one), sockets[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeBehind keeps starting writeback of a mirror's target until ctx ends. Dirty pages count
@@ -109,7 +149,7 @@ func (c *copier) followMirrors(ctx context.Context) (outcome verdict, err error)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for _, one := range c.mirrored {
-		go writeBehind(ctx, one.To)
+		go writeBehind(ctx, cmp.Or(one.To, one.From.Path)) // a migration must flush the source in its pause
 	}
 	watch := convergence{shortPause: min(time.Second, c.MaxPause/4), stallLimit: c.driver.Scaled(stallLimit)}
 	for err == nil && outcome == behind {
@@ -160,8 +200,21 @@ func (c *copier) await(ctx context.Context, monitor *qemu.Monitor, ending bool, 
 		if len(mirrors) != len(c.mirrored) || !ending && !all(mirrors, func(mirror qemu.Mirror) bool { return !mirror.Ended }) {
 			return false, errors.New("a mirror ended before the pause")
 		}
+		if c.remote != nil {
+			if err := c.remote.checkProgress(mirrors, c.stallLimit(), time.Now()); err != nil {
+				return false, err
+			}
+		}
 		return done(mirrors), nil
 	})
+}
+
+// stallLimit is how long mirrors to another node may make no progress.
+func (c *copier) stallLimit() time.Duration {
+	if c.blocking {
+		return c.MaxPause
+	}
+	return c.driver.Scaled(stallLimit)
 }
 
 func all(mirrors []qemu.Mirror, is func(qemu.Mirror) bool) bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/cluster"
 )
 
 // copyRecord is a lock file that records how far a copy of a running machine got. A copy holds the
@@ -23,6 +24,11 @@ const (
 	untouched copyStage = iota
 	copying             // there may be mirrors, and the guest may be paused
 	frozen              // its file systems may be frozen, too
+	migrating           // as copying, and its memory may be on its way to another node
+	// as copying, and the guest is shutting down; the file's modification time is the end of its
+	// grace time
+	stopping
+	departed // another node has the whole guest, so only Stay may resume it
 )
 
 const (
@@ -68,7 +74,7 @@ func (c carrier) awaitRecord(ctx context.Context) (copyRecord, error) {
 
 // recoverCopy cleans up after a copy whose launcher was killed, or whose own cleanup failed.
 func (d *Driver) recoverCopy(ctx context.Context, c carrier) {
-	if c.copyStage() == untouched {
+	if stage := c.copyStage(); stage == untouched || stage == departed {
 		return
 	}
 	record, err := c.lockRecord()
@@ -80,12 +86,23 @@ func (d *Driver) recoverCopy(ctx context.Context, c carrier) {
 	}
 }
 
-// undoCopy resumes the guest and removes the mirrors of a copy, even if ctx has ended.
+// undoCopy resumes the guest and removes the mirrors of a copy, even if ctx has ended. A guest that
+// is shutting down is stopped instead.
 func (d *Driver) undoCopy(ctx context.Context, c carrier, record copyRecord) error {
-	if c.copyStage() == untouched {
+	var err error
+	switch c.copyStage() {
+	case untouched:
 		return nil
+	case departed:
+		return fmt.Errorf("%w: the instance is moving to another node", cluster.ErrConflict)
+	case stopping:
+		err = d.finishShutdown(ctx, c, record)
+	case migrating:
+		err = cmp.Or(d.cancelMigration(ctx, c), d.dropMirrors(ctx, c))
+	default:
+		err = cmp.Or(d.resume(ctx, c, record), d.dropMirrors(ctx, c))
 	}
-	if err := cmp.Or(d.resume(ctx, c, record), d.dropMirrors(ctx, c)); err != nil {
+	if err != nil {
 		return err
 	}
 	return record.set(untouched)

@@ -46,21 +46,13 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	if err := os.MkdirAll(c.Directory, 0o700); err != nil {
 		return err
 	}
-	if before.Generation > 0 { // the machine is of an older generation
-		if err := c.End(ctx, 0, d.Scaled(killWait)); err != nil {
-			return err
-		}
-		if err := c.Forget(); err != nil {
+	if before.Generation > 0 || c.Has(arrivalFile) { // an older generation, or an unfinished migration
+		if err := d.reset(ctx, c); err != nil {
 			return err
 		}
 	}
-	described := description{
-		Generation: instance.Generation, Tenant: instance.Tenant, Name: instance.Name, VCPUs: instance.Spec.Requirements.VCPUs,
-		MemoryMiB: instance.Spec.Requirements.MemoryMiB, Pids: instance.Spec.Requirements.Pids, Firmware: instance.Spec.Firmware, Base: before.Base,
-		Port: instance.Network.Port, MAC: instance.Network.MAC, Volumes: instance.Volumes, Secrets: instance.Secrets,
-		GuestAgent: instance.Spec.Snapshot != nil && instance.Spec.Snapshot.GuestAgent,
-		DiskMiB:    instance.Spec.Requirements.DiskMiB,
-	}
+	described := describe(instance)
+	described.Base = before.Base
 	if err := reachable(instance.Volumes); err != nil {
 		return err
 	}
@@ -89,6 +81,17 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	}
 	defer d.Changed(c.ID)
 	return statefile.WriteJSON(c.File(machineFile), described, false)
+}
+
+// reset kills QEMU, and leaves the machine as if it had never been started.
+func (d *Driver) reset(ctx context.Context, c carrier) error {
+	if err := c.End(ctx, 0, d.Scaled(killWait)); err != nil {
+		return err
+	}
+	if err := c.Forget(); err != nil {
+		return err
+	}
+	return os.RemoveAll(c.File(arrivalFile))
 }
 
 // makeDisk makes the machine's disk, and replaces one that an interrupted Create left.

@@ -99,7 +99,7 @@ func (d *Driver) ask(ctx context.Context, c carrier, monitor *qemu.Monitor, agai
 	_, starting := d.starting.Load(c.ID) // first, because a start may end during the query
 	status, err := monitor.Status(ctx)
 	switch {
-	case err != nil:
+	case err != nil, c.Has(arrivalFile):
 	case status == qemu.PreStart && !starting:
 		if err = os.WriteFile(c.File(string(status)), nil, 0o600); err == nil {
 			err = monitor.Quit(ctx)
@@ -111,6 +111,7 @@ func (d *Driver) ask(ctx context.Context, c carrier, monitor *qemu.Monitor, agai
 		}
 	case status != qemu.IOError:
 		d.setProblem(c.ID, "")
+	case c.copyStage() >= migrating: // it may be about to run on another node
 	case room(c.Directory) < resumeRoom:
 		d.setProblem(c.ID, "the node's disk is full: the guest is paused and continues when there is space; free some space at "+d.config.Instances)
 	default:

@@ -47,6 +47,11 @@ func (d *Driver) start(ctx context.Context, c carrier, confirm func(context.Cont
 	if err != nil {
 		return err
 	}
+	if c.Has(arrivalFile) {
+		if resumed, err := d.resumeArrived(ctx, c, described, confirm); resumed || err != nil {
+			return err
+		}
+	}
 	accelerator, err := d.choose(ctx)
 	if err != nil {
 		return err
@@ -59,7 +64,7 @@ func (d *Driver) start(ctx context.Context, c carrier, confirm func(context.Cont
 	if err := c.growRoot(ctx, described); err != nil { // the disk may be restored, or from an older generation
 		return err
 	}
-	if err := d.spawn(ctx, c, described, accelerator, turn, confirm != nil); err != nil {
+	if err := d.spawn(ctx, c, described, accelerator, turn, func(m *qemu.Machine) { m.Paused = confirm != nil }); err != nil {
 		return err
 	}
 	d.Changed(c.ID)
@@ -89,7 +94,7 @@ func (c carrier) release(ctx context.Context, confirm func(context.Context) erro
 	return nil
 }
 
-func (d *Driver) spawn(ctx context.Context, c carrier, described description, accelerator qemu.Accelerator, turn *shim.Turn, paused bool) error {
+func (d *Driver) spawn(ctx context.Context, c carrier, described description, accelerator qemu.Accelerator, turn *shim.Turn, adjust func(*qemu.Machine)) error {
 	for _, ofLastRun := range []string{string(qemu.InternalError), string(qemu.Panicked), string(qemu.PreStart), copyFile} {
 		if err := os.RemoveAll(c.File(ofLastRun)); err != nil {
 			return err
@@ -108,7 +113,7 @@ func (d *Driver) spawn(ctx context.Context, c carrier, described description, ac
 	if err != nil {
 		return err
 	}
-	machine.Paused = paused
+	adjust(&machine)
 	home, err := cgroup.Home(ctx, d.config.Mark)
 	if err != nil {
 		return err
@@ -165,6 +170,10 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 	running, err := c.Running()
 	if err != nil || !running || !c.Has(machineFile) {
 		return driver.Classify(err)
+	}
+	if c.Has(arrivalFile) { // the guest must not run without a Start
+		defer d.Changed(id)
+		return driver.Classify(cluster.Wrap(d.reset(ctx, c), "stop the virtual machine"))
 	}
 	err = c.MarkStopped()
 	if err == nil && grace > 0 {

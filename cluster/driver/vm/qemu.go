@@ -51,6 +51,7 @@ func (c carrier) open(described description, accelerator qemu.Accelerator, tap *
 	m := qemu.Machine{
 		Name: described.Name, UUID: c.ID, Accelerator: accelerator, VCPUs: described.threads(),
 		MemoryMiB: int(described.MemoryMiB), DiskPorts: cluster.MaxVolumesPerInstance, Balloon: true, PanicExit: true, FDs: []int{logFile},
+		Padded: accelerator.Kind != qemu.KVM,
 	}
 	var errs []error
 	open := func(path string, flag int) string {

@@ -23,7 +23,8 @@ import (
 //	seed.iso      its NoCloud seed
 //	vars.fd       its UEFI variables
 //	internal-error, guest-panicked, prelaunch  exists if the last QEMU was ended in that run state
-//	copy          the stage of a running copy of its disks, for cleanup after a crash
+//	copy          the stage of a running copy or migration, for cleanup after a crash
+//	arrival       exists from the start of an incoming migration until the guest runs here
 //	qmp, attend, console, agent  sockets of the QEMU that was started last
 //
 // It also has the files of QEMU's shim.
@@ -49,6 +50,16 @@ type description struct {
 	GuestAgent bool `json:"guest_agent,omitempty"` // the machine has a port for the guest agent
 }
 
+func describe(instance driver.Instance) description {
+	return description{
+		Generation: instance.Generation, Tenant: instance.Tenant, Name: instance.Name, VCPUs: instance.Spec.Requirements.VCPUs,
+		MemoryMiB: instance.Spec.Requirements.MemoryMiB, Pids: instance.Spec.Requirements.Pids, Firmware: instance.Spec.Firmware,
+		Port: instance.Network.Port, MAC: instance.Network.MAC, Volumes: instance.Volumes, Secrets: instance.Secrets,
+		GuestAgent: instance.Spec.Snapshot != nil && instance.Spec.Snapshot.GuestAgent,
+		DiskMiB:    instance.Spec.Requirements.DiskMiB,
+	}
+}
+
 // threads is how many processors the guest sees.
 func (d description) threads() int { return int((d.VCPUs + cluster.VCPU - 1) / cluster.VCPU) }
 
@@ -68,6 +79,7 @@ const (
 	consoleFile = "console"
 	agentFile   = "agent"
 	copyFile    = "copy"
+	arrivalFile = "arrival"
 )
 
 // describe reads machine.json; fs.ErrNotExist means that nothing was created.
@@ -83,6 +95,9 @@ func (c carrier) status() (driver.Status, error) {
 	}
 	if err != nil {
 		return driver.Status{}, err
+	}
+	if c.Has(arrivalFile) {
+		return driver.Status{ID: c.ID, Generation: described.Generation, Condition: driver.Created}, nil
 	}
 	status, state, err := c.Status(described.Generation)
 	if status.Condition == driver.Ended {

@@ -19,7 +19,7 @@ import (
 // Taps opens the ports of virtual machines.
 type Taps interface {
 	// OpenTap opens the tap of that name in the node's network (tuntap(4)). A tap can be open only
-	// once.
+	// once. If it does not exist, it is created, and passes no frames until its port is connected.
 	OpenTap(ctx context.Context, name string) (*os.File, error)
 }
 
