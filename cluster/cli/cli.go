@@ -21,6 +21,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/intel"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -84,7 +85,7 @@ type session struct {
 }
 
 func (s *session) app(version string) *cli.App {
-	s.output.Aliases = intelFields
+	s.output.Aliases = intel.Fields
 	return &cli.App{
 		Name: "ciao", Version: version,
 		Usage: "Run VMs, containers and processes for many tenants, each on its own network",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/listwatch"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -34,7 +35,7 @@ func (s *session) listEvents() *cli.Command {
 		BashComplete: s.complete(tenants),
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
-			watchFlag(&watch),
+			listwatch.Flag(&watch),
 			&cli.StringFlag{Name: "instance", Destination: &wanted.Instance, Usage: "only events of this `INSTANCE` (name or id)"},
 			&cli.StringFlag{Name: "service", Destination: &wanted.Service, Usage: "only events of this `SERVICE` and its instances (name or id)"},
 			&cli.StringFlag{Name: "node", Destination: &wanted.Node, Usage: "only events of this `NODE` (name or id)"},

@@ -11,6 +11,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/intel"
+	"github.com/ciaocloud/ciao/cluster/cli/listwatch"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/keyfile"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -46,7 +48,7 @@ func (s *session) createInstance() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach `VOLUME[:TARGET[:ro]]`; :shared shares it; repeatable"}, &given),
 		}, environment.flags(), wait.flags()),
 		Action: listed(s, user, instances.ListColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
-			labels := traceLabels(labels, streams.Err)
+			labels := intel.TraceLabels(labels, streams.Err)
 			if request.Labels, err = parseLabels(labels); err != nil {
 				return nil, err
 			}
@@ -98,7 +100,7 @@ func (s *session) listInstances() *cli.Command {
   ciao list instances --search 'web tier=front' --sort age --limit 20
   ciao list instances --label tier=front -f '{{.name}} {{join "," .addresses}}'`,
 		BashComplete: s.complete(workloads),
-		Flags:        slices.Concat(instanceFilterFlags(&filter), queryFlags(&query), []cli.Flag{watchFlag(&watch)}),
+		Flags:        slices.Concat(instanceFilterFlags(&filter), queryFlags(&query), []cli.Flag{listwatch.Flag(&watch)}),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			if len(args) == 1 {
 				filter.Workload = args[0]
@@ -112,7 +114,8 @@ func (s *session) listInstances() *cli.Command {
 				columns = instanceWide
 			}
 			if watch {
-				return watchInstances(ctx, c, &watchPrinter[api.Instance]{noun: instances, output: s.output, streams: streams, columns: columns}, filter, query)
+				list := func() ([]api.Instance, error) { return findInstances(ctx, c, filter, query) }
+				return listwatch.Instances(ctx, c, instances.printer(s, streams, columns), filter, query, list)
 			}
 			items, err := findInstances(ctx, c, filter, query)
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/listwatch"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -189,8 +190,8 @@ func (n noun[T]) listCommand(s *session) *cli.Command {
 func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Command {
 	var query client.Query
 	var watch bool
-	if n.watchTypes() != nil {
-		flags = append(flags, watchFlag(&watch))
+	if listwatch.Types(n.Noun) != nil {
+		flags = append(flags, listwatch.Flag(&watch))
 	}
 	return s.output.For(&cli.Command{
 		Name:      n.Plural,
@@ -204,8 +205,7 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 			}
 			return n.connected(s, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 				if watch {
-					printer := &watchPrinter[T]{noun: n, output: s.output, streams: streams, columns: n.ListColumns()}
-					return printer.watch(ctx, c, func() ([]T, error) {
+					return n.printer(s, streams, n.ListColumns()).Watch(ctx, c, func() ([]T, error) {
 						items, err := source(ctx, c, args, streams)
 						if err == nil {
 							streams.Err = io.Discard // its warnings would repeat
@@ -226,6 +226,11 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 			})(run)
 		},
 	})
+}
+
+func (n noun[T]) printer(s *session, streams terminal.Streams, columns []column[T]) *listwatch.Printer[T] {
+	choose := func(items []T) []column[T] { return n.withTenant(columns, items) }
+	return &listwatch.Printer[T]{Noun: n.Noun, Output: s.output, Streams: streams, Columns: choose}
 }
 
 // queryFlags returns the flags that search, sort and page a list.

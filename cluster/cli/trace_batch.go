@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/intel"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/starttimes"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -32,7 +33,7 @@ func (s *session) listTraces() *cli.Command {
 			all, err := c.Instances(ctx, client.InstanceFilter{})
 			counts := map[string]int{}
 			for _, instance := range all {
-				if label, has := instance.Labels[traceLabel]; has {
+				if label, has := instance.Labels[intel.TraceLabel]; has {
 					counts[label]++
 				}
 			}
@@ -70,7 +71,7 @@ their standard deviations, by the clocks of several machines.`,
 		Action: shown(s, user, batchColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (starttimes.Batch, error) {
 			label := args[0]
 			if !strings.Contains(label, "=") {
-				label = traceLabel + "=" + label
+				label = intel.TraceLabel + "=" + label
 			}
 			batch, err := c.Instances(ctx, client.InstanceFilter{Labels: []string{label}})
 			if err != nil {

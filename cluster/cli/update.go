@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/intel"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -56,7 +57,7 @@ func (s *session) updateQuota() *cli.Command {
 		Description:  "NAME is one of " + strings.Join(quotaNames[:7], ", ") + ",\n" + strings.Join(quotaNames[7:], ", ") + ",\nor another that `ciao list quotas --all` shows.\nThe names of Intel's ciao, such as tenant-vcpu-quota, work too.",
 		BashComplete: s.completeQuota,
 		Action: listed(s, operator, quotaColumns, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) ([]api.QuotaItem, error) {
-			name, value, err := intelQuota(args[1], args[2], streams.Err)
+			name, value, err := intel.Quota(args[1], args[2], streams.Err)
 			if err != nil {
 				return nil, err
 			}

@@ -8,8 +8,10 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/intel"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -23,7 +25,7 @@ var volumes = noun[api.Volume]{
 func (s *session) createVolume() *cli.Command {
 	var request api.CreateVolume
 	var wanted string
-	var intel intelVolume
+	var old intel.Volume
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "volume", ArgsUsage: "[NAME]", Usage: "Create a volume: empty, or a copy of an image, volume, snapshot or backup",
@@ -38,10 +40,10 @@ func (s *session) createVolume() *cli.Command {
 			&cli.StringFlag{Name: "part", Destination: &request.Part, Usage: "its `PART`: a volume's name, a path or root_disk"},
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
 			backupFlag(func(on bool) { request.NoBackup = !on }),
-		}, append(wait.longFlags(), intel.flags()...)...),
+		}, append(wait.longFlags(), old.Flags()...)...),
 		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.Volume, err error) {
 			request.Name = strings.Join(args, "") // one at most
-			if err := intel.apply(&request, &wanted, streams.Err); err != nil {
+			if err := old.Apply(&request, &wanted, streams.Err); err != nil {
 				return created, err
 			}
 			if request.SizeMiB, err = parseSize(wanted); err != nil {
@@ -59,6 +61,8 @@ func (s *session) createVolume() *cli.Command {
 		}),
 	})
 }
+
+var wholeNumber = lazyregexp.New(`^[1-9][0-9]*$`)
 
 // parseSize reads an amount with its unit, in MiB; empty is 0.
 func parseSize(text string) (mib int64, err error) {

@@ -1,4 +1,5 @@
-package cli
+// Package intel translates the command-line words of Intel's ciao (docs/use/migrate.md).
+package intel
 
 import (
 	"cmp"
@@ -13,10 +14,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// This file translates the command-line words of Intel's ciao (docs/use/migrate.md).
-
-// intelFields are the template fields whose names differ from ours by more than letter case.
-var intelFields = map[string]string{
+// Fields are the template fields whose names differ from ours by more than letter case.
+var Fields = map[string]string{
 	"Status":             "state",
 	"TenantID":           "tenant",
 	"NodeID":             "node",
@@ -34,7 +33,7 @@ var intelFields = map[string]string{
 	"VarianceLauncher":   "launcher_variance",
 }
 
-var intelQuotas = map[string]string{
+var quotas = map[string]string{
 	"tenant-instances-quota":         api.QuotaInstances,
 	"tenant-vcpu-quota":              api.QuotaVCPUs,
 	"tenant-mem-quota":               api.QuotaMemoryMiB,
@@ -46,9 +45,9 @@ var intelQuotas = map[string]string{
 	"tenant-mem-per-instance-limit":  api.QuotaInstanceMemoryMiB,
 }
 
-// intelQuota translates a quota's name and value. It returns ours unchanged.
-func intelQuota(name, value string, stderr io.Writer) (string, string, error) {
-	ours, known := intelQuotas[name]
+// Quota translates a quota's name and value. It returns ours unchanged.
+func Quota(name, value string, stderr io.Writer) (string, string, error) {
+	ours, known := quotas[name]
 	switch {
 	case name == "tenant-volume-size-limit":
 		return "", "", terminal.Usage("ciao has no limit for one volume; use %s, which limits all disks and volumes of a tenant", api.QuotaDiskMiB)
@@ -61,14 +60,15 @@ func intelQuota(name, value string, stderr io.Writer) (string, string, error) {
 		}
 		value = strconv.FormatUint(gib<<10, 10)
 	}
-	notes(stderr)(fmt.Sprintf("%s is the quota %s here", name, ours))
+	terminal.Notes(stderr)(fmt.Sprintf("%s is the quota %s here", name, ours))
 	return ours, value, nil
 }
 
-// intelVolume holds the flags that Intel's `create volume` has and ours lacks.
-type intelVolume struct{ name, source, sourceType string }
+// Volume holds the flags that Intel's `create volume` has and ours lacks.
+type Volume struct{ name, source, sourceType string }
 
-func (v *intelVolume) flags() []cli.Flag {
+// Flags returns the flags that fill v.
+func (v *Volume) Flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "name", Destination: &v.name, Usage: "its `NAME`, as in Intel's ciao: --size is then in GiB, and 1 by default"},
 		&cli.StringFlag{Name: "source", Destination: &v.source, Usage: "copy this `SOURCE`, as --image or --volume does"},
@@ -78,10 +78,10 @@ func (v *intelVolume) flags() []cli.Flag {
 
 var wholeNumber = lazyregexp.New(`^[1-9][0-9]*$`)
 
-// apply adds the flags to a request. If any is set, size has Intel's unit and default.
-func (v intelVolume) apply(request *api.CreateVolume, size *string, stderr io.Writer) error {
+// Apply adds the flags to a request. If any is set, size has Intel's unit and default.
+func (v Volume) Apply(request *api.CreateVolume, size *string, stderr io.Writer) error {
 	switch {
-	case v == intelVolume{}:
+	case v == Volume{}:
 		return nil
 	case v.name != "" && request.Name != "":
 		return terminal.Usage("name the volume once: as the argument, or with --name")
@@ -103,22 +103,22 @@ func (v intelVolume) apply(request *api.CreateVolume, size *string, stderr io.Wr
 	}
 	if wholeNumber.MatchString(*size) {
 		*size += "GiB"
-		notes(stderr)("the size is " + *size)
+		terminal.Notes(stderr)("the size is " + *size)
 	}
 	return nil
 }
 
-// traceLabel is the key of the label that marks a batch for `ciao show trace`.
-const traceLabel = "trace"
+// TraceLabel is the key of the label that marks a batch for `ciao show trace`.
+const TraceLabel = "trace"
 
 var bareLabel = lazyregexp.New(`^[\pL\pN_.-]+$`)
 
-// traceLabels turns Intel's --label LABEL into trace=LABEL. With several, a bare word is more
+// TraceLabels turns Intel's --label LABEL into trace=LABEL. With several, a bare word is more
 // likely a mistake, so it is left to be refused.
-func traceLabels(labels []string, stderr io.Writer) []string {
+func TraceLabels(labels []string, stderr io.Writer) []string {
 	if len(labels) != 1 || !bareLabel.MatchString(labels[0]) {
 		return labels
 	}
-	notes(stderr)(fmt.Sprintf("--label %[1]s sets the label %[2]s=%[1]s, for `ciao show trace %[1]s`", labels[0], traceLabel))
-	return []string{traceLabel + "=" + labels[0]}
+	terminal.Notes(stderr)(fmt.Sprintf("--label %[1]s sets the label %[2]s=%[1]s, for `ciao show trace %[1]s`", labels[0], TraceLabel))
+	return []string{TraceLabel + "=" + labels[0]}
 }

@@ -1,4 +1,5 @@
-package cli
+// Package listwatch prints a list and then its changes, for `ciao list --watch`.
+package listwatch
 
 import (
 	"cmp"
@@ -15,16 +16,18 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-func watchFlag(watch *bool) cli.Flag {
+// Flag returns the flag --watch.
+func Flag(watch *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "watch", Aliases: []string{"w"}, Destination: watch, Usage: "keep printing changes until Ctrl-C"}
 }
 
-// watchTypes returns the types of changes that can alter the noun's list; nil if it has no watch.
-func (n noun[T]) watchTypes() []string {
+// Types returns the types of changes that can alter the noun's list; nil if it has no watch.
+func Types[T any](n nouns.Noun[T]) []string {
 	switch own := n.Singular(); own {
 	case "certificate":
 		return nil
@@ -52,12 +55,14 @@ func (w watched[T]) MarshalJSON() ([]byte, error) {
 	return slices.Concat([]byte(`{"change":"`+w.change+`",`), item[1:]), nil
 }
 
-// watchPrinter prints how a list differs from what it has printed before.
-type watchPrinter[T any] struct {
-	noun    noun[T]
-	output  terminal.Output
-	streams terminal.Streams
-	columns []column[T]
+// Printer prints how a list differs from what it has printed before.
+type Printer[T any] struct {
+	Noun    nouns.Noun[T]
+	Output  terminal.Output
+	Streams terminal.Streams
+	Columns func(first []T) []terminal.Column[T] // chooses them by the first list
+
+	columns []terminal.Column[T]
 	write   func(watched[T]) error // nil before the first list
 	known   map[string]printed[T]  // by id
 }
@@ -67,9 +72,9 @@ type printed[T any] struct {
 	text string // what must differ for the item to be printed again
 }
 
-// watch prints a list and then its changes.
-func (p *watchPrinter[T]) watch(ctx context.Context, c *client.Client, list func() ([]T, error)) error {
-	return endOfWatch(c.OnChange(ctx, p.noun.watchTypes(), func() (bool, error) {
+// Watch prints a list and then its changes.
+func (p *Printer[T]) Watch(ctx context.Context, c *client.Client, list func() ([]T, error)) error {
+	return endOfWatch(c.OnChange(ctx, Types(p.Noun), func() (bool, error) {
 		items, err := list()
 		if err != nil {
 			return false, err
@@ -86,10 +91,10 @@ func endOfWatch(err error) error {
 }
 
 // begin chooses the columns and their widths by the first list.
-func (p *watchPrinter[T]) begin(items []T) error {
-	p.known, p.columns = map[string]printed[T]{}, p.noun.withTenant(p.columns, items)
-	if p.output.Template != "" { // it has no place for the kind of change
-		stream := terminal.NewStream(p.streams.Out, p.output, p.columns)
+func (p *Printer[T]) begin(items []T) error {
+	p.known, p.columns = map[string]printed[T]{}, p.Columns(items)
+	if p.Output.Template != "" { // it has no place for the kind of change
+		stream := terminal.NewStream(p.Streams.Out, p.Output, p.columns)
 		p.write = func(w watched[T]) error {
 			if w.change == "removed" {
 				return nil
@@ -98,20 +103,20 @@ func (p *watchPrinter[T]) begin(items []T) error {
 		}
 		return nil
 	}
-	columns := []column[watched[T]]{{Title: "change", Value: func(w watched[T]) string { return w.change }}}
+	columns := []terminal.Column[watched[T]]{{Title: "change", Value: func(w watched[T]) string { return w.change }}}
 	for _, c := range p.columns {
-		columns = append(columns, column[watched[T]]{Title: c.Title, Value: func(w watched[T]) string { return c.Value(w.item) }})
+		columns = append(columns, terminal.Column[watched[T]]{Title: c.Title, Value: func(w watched[T]) string { return c.Value(w.item) }})
 	}
 	var widest []watched[T]
 	for _, item := range items {
 		widest = append(widest, watched[T]{"removed", item})
 	}
-	stream := terminal.NewStream(p.streams.Out, p.output, columns)
+	stream := terminal.NewStream(p.Streams.Out, p.Output, columns)
 	p.write = stream.Write
 	return stream.Begin(widest)
 }
 
-func (p *watchPrinter[T]) replace(items []T) error {
+func (p *Printer[T]) replace(items []T) error {
 	if p.write == nil {
 		if err := p.begin(items); err != nil {
 			return err
@@ -133,21 +138,22 @@ func (p *watchPrinter[T]) replace(items []T) error {
 	return nil
 }
 
-func (p *watchPrinter[T]) put(item T) (id string, err error) {
+func (p *Printer[T]) put(item T) (id string, err error) {
 	data, err := json.Marshal(item)
 	if err != nil {
 		return "", err
 	}
 	var fields struct{ ID, Tenant string }
 	_ = json.Unmarshal(data, &fields) // not every noun has them
-	id, text := cmp.Or(fields.ID, fields.Tenant+"/"+p.noun.Name(item)), string(data)
-	if p.output.Template == "" && p.output.Format == "table" {
-		text = strings.Join(namesOf(p.columns, func(c column[T]) string {
-			if c.Title == "age" {
-				return ""
+	id, text := cmp.Or(fields.ID, fields.Tenant+"/"+p.Noun.Name(item)), string(data)
+	if p.Output.Template == "" && p.Output.Format == "table" {
+		var cells []string
+		for _, c := range p.columns {
+			if c.Title != "age" {
+				cells = append(cells, c.Value(item))
 			}
-			return c.Value(item)
-		}), "\t")
+		}
+		text = strings.Join(cells, "\t")
 	}
 	before, known := p.known[id]
 	p.known[id] = printed[T]{item, text}
@@ -160,7 +166,7 @@ func (p *watchPrinter[T]) put(item T) (id string, err error) {
 	return id, nil
 }
 
-func (p *watchPrinter[T]) remove(id string) error {
+func (p *Printer[T]) remove(id string) error {
 	before, known := p.known[id]
 	if !known {
 		return nil
@@ -169,12 +175,11 @@ func (p *watchPrinter[T]) remove(id string) error {
 	return p.write(watched[T]{"removed", before.item})
 }
 
-// watchInstances takes instances from the changes themselves. That shows every state, and does not
+// Instances takes instances from the changes themselves. That shows every state, and does not
 // list thousands of instances again and again. Only the controller can search and page, though.
-func watchInstances(ctx context.Context, c *client.Client, p *watchPrinter[api.Instance], filter client.InstanceFilter, query client.Query) error {
-	list := func() ([]api.Instance, error) { return findInstances(ctx, c, filter, query) }
+func Instances(ctx context.Context, c *client.Client, p *Printer[api.Instance], filter client.InstanceFilter, query client.Query, list func() ([]api.Instance, error)) error {
 	if query != (client.Query{Sort: query.Sort}) {
-		return p.watch(ctx, c, list)
+		return p.Watch(ctx, c, list)
 	}
 	relist := func() error {
 		items, err := list()
