@@ -26,6 +26,8 @@ const (
 	CauseLocalVolume Cause = "local-volume" // a volume is stored on the node
 	CauseNoNode      Cause = "no-node"      // no other node is suitable
 	CauseReplacement Cause = "replacement"  // the replacement has failed
+	CauseUnmovable   Cause = "unmovable"    // its move was refused, has failed, or is held up by its service
+	CauseMoving      Cause = "moving"       // a move takes it; Node.Staying omits it
 
 	CauseVolume        Cause = "volume"         // a path would no longer show a named volume's data
 	CauseOwnVolume     Cause = "own-volume"     // the same, of a volume that each instance has for itself

@@ -47,6 +47,7 @@ type Move struct {
 	To         string      `json:"to"`
 	Options    MoveOptions `json:"options,omitzero"`
 	Evacuation bool        `json:"evacuation,omitempty"` // the evacuation of From has begun it
+	Withdrawn  bool        `json:"withdrawn,omitempty"`  // that evacuation has cancelled it
 	Live       bool        `json:"live,omitempty"`       // no instance stops
 
 	Phase    MovePhase    `json:"phase"`

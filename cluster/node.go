@@ -61,6 +61,12 @@ type Node struct {
 	// the evacuation moves local data to other nodes, with MoveOptions
 	WithData    bool        `json:"with_data,omitempty"`
 	MoveOptions MoveOptions `json:"move_options,omitzero"`
+	// when WithData was last requested; moves that failed earlier delay nothing
+	Requested time.Time `json:"requested,omitzero"`
+	// ids of instances without local data that cannot move live, and so restart on another node
+	NotLive []string `json:"not_live,omitempty"`
+	// what WithData has yet to move; never stored
+	Remaining Remaining `json:"-"`
 	// it is evacuated because its machine asked to leave, and not by an operator
 	Leaving bool `json:"leaving,omitempty"`
 	// this store has not yet seen its whole inventory
@@ -68,7 +74,7 @@ type Node struct {
 	// all that are placed on it, without CNCIs
 	Instances int `json:"instances"`
 	Running   int `json:"running"` // those that are active
-	// instances that cannot leave although the node is evacuated
+	// what cannot leave although the node is evacuated
 	Staying []Stay    `json:"staying,omitempty"`
 	Seen    time.Time `json:"seen"`
 	// the data without a backup; set only in the result of an evacuation that restores, and never
@@ -81,14 +87,33 @@ type Node struct {
 func (n Node) Reaches(s Storage) bool { return s != StorageCeph || slices.Contains(n.Storages, s) }
 
 // Stay is an instance that stays on an evacuated node, because it has local data or no other node
-// can run it.
+// can run it. An evacuation with data also lists the volumes and snapshots that it cannot move.
 type Stay struct {
-	Instance string `json:"instance"` // id
+	Instance string `json:"instance"` // id; empty for a volume or a snapshot
+	Noun     string `json:"noun,omitempty" doc:"volume or snapshot; absent for an instance"`
 	Name     string `json:"name"`
 	Tenant   string `json:"tenant"`
 	Reason   string `json:"reason"`
-	Cause    Cause  `json:"cause,omitempty" doc:"local-data, local-volume, no-node or replacement"`
+	Cause    Cause  `json:"cause,omitempty" doc:"local-data, local-volume, no-node, replacement, unmovable or not-live"`
 	Volume   string `json:"volume,omitempty" doc:"with local-volume: its name or id"`
+}
+
+// Remaining is the progress of an evacuation with data.
+type Remaining struct {
+	Items  int      `json:"items" doc:"instances, volumes and snapshots that are moving or wait for their turn, without those that stay"`
+	Moving []string `json:"moving,omitempty" doc:"names of the unfinished moves"`
+	Done   int64    `json:"done,omitempty" doc:"bytes that those moves have copied"`
+	Total  int64    `json:"total,omitempty" doc:"bytes that they must copy; 0 if unknown"`
+}
+
+// StayingInstances counts the instances among the stays.
+func StayingInstances(stays []Stay) (n int) {
+	for _, stay := range stays {
+		if stay.Noun == "" {
+			n++
+		}
+	}
+	return n
 }
 
 // IsHost says whether a typed name means a host. Case does not matter (RFC 4343), and the first

@@ -30,12 +30,14 @@ type Node struct {
 	Load               float64            `json:"load" doc:"one-minute load average; -1 if unknown"`
 	Evacuated          bool               `json:"evacuated" doc:"it is evacuated or being evacuated"`
 	DiscardData        bool               `json:"discard_data,omitempty" doc:"its evacuation also moves instances with local data, which is deleted"`
+	WithData           bool               `json:"with_data,omitempty" doc:"its evacuation moves local data to other nodes"`
+	Remaining          cluster.Remaining  `json:"remaining,omitzero" required:"false" doc:"with with_data: what has yet to move"`
 	Instances          int                `json:"instances" doc:"tenants' instances that are placed on it"`
 	Running            int                `json:"running" doc:"number of active instances"`
 	Underlay           []netip.Addr       `json:"underlay" nullable:"false"`
 	Version            string             `json:"version"`
 	OneController      bool               `json:"one_controller,omitempty" doc:"its version is too old to learn the addresses of other controllers"`
-	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable"`
+	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable; with with_data, also volumes and snapshots"`
 	Unrestored         []string           `json:"unrestored,omitempty" doc:"in the answer to an evacuation with restore: the data that is not restored, with the reason"`
 	Restores           []string           `json:"restores,omitempty" doc:"in that answer: the ids of the restores that it has begun, and of the unfinished ones of an earlier evacuation"`
 	Seen               time.Time          `json:"seen" doc:"when it last reported"`

@@ -14,6 +14,7 @@ type Self struct {
 
 // SelfPath is where a machine with the certificate of a node asks how the cluster sees it (GET, the
 // answer is a [Self]), and leaves the cluster (DELETE, repeated until the answer has no content).
+// With with_data=true, DELETE first moves the node's data; retry=true repeats failed moves at once.
 const SelfPath = Version + "/self"
 
 // WitnessPath is where a node asks for a Witness.

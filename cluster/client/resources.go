@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -193,6 +195,18 @@ func (c *Client) EvacuateNode(ctx context.Context, ref string, lost bool) (api.N
 func (c *Client) EvacuateNodeDiscardingData(ctx context.Context, ref string) (api.Node, error) {
 	query := url.Values{"discard_data": {"true"}}
 	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)
+}
+
+// EvacuateNodeWithData is EvacuateNode that also moves local data to other nodes: instances with
+// their disks and volumes, and then detached volumes and snapshots. A repeated call retries failed
+// moves at once. The option Restart is not supported.
+func (c *Client) EvacuateNodeWithData(ctx context.Context, ref string, options cluster.MoveOptions) (api.Node, error) {
+	query := url.Values{"with_data": {"true"}, "bandwidth": {strconv.FormatInt(options.Bandwidth, 10)}, "max_pause": {options.MaxPause.String()}}
+	node, err := exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)
+	if err == nil && !node.WithData {
+		err = fmt.Errorf("%w: the controller is too old to move data, and evacuates node %s without it; upgrade the controller", cluster.ErrConflict, ref)
+	}
+	return node, err
 }
 
 // RecoverNode marks a disconnected node as lost, and restores its data on other nodes from the

@@ -32,16 +32,19 @@ func (c *Client) AwaitMaintenance(ctx context.Context, node api.Node) api.Node {
 // nodePoll is how often a node is looked at while it empties.
 const nodePoll = 100 * time.Millisecond
 
-// AwaitEmpty waits until a node has only the instances that must stay, and no CNCIs. It calls
-// progress with each earlier state.
+// AwaitEmpty waits until a node has only the instances that must stay, and no CNCIs. If its
+// evacuation moves data, it also waits for that. It calls progress with each earlier state.
 func (c *Client) AwaitEmpty(ctx context.Context, id string, progress func(api.Node)) (api.Node, error) {
-	for {
+	for withData := false; ; {
 		node, err := c.Node(ctx, id)
 		// a controller that restarts is waited for
 		if err != nil && ctx.Err() == nil && !passing(err) {
 			return api.Node{}, err
 		}
-		if err == nil && emptied(node) {
+		if err == nil && withData && !node.WithData {
+			return node, fmt.Errorf("%w: node %s no longer moves its data, because it was restored or evacuated in another way", cluster.ErrConflict, id)
+		}
+		if withData = withData || node.WithData; err == nil && emptied(node) {
 			return node, nil
 		}
 		if err == nil {
@@ -56,8 +59,11 @@ func (c *Client) AwaitEmpty(ctx context.Context, id string, progress func(api.No
 // emptied says whether nothing more will leave a node for now. What is allocated includes the
 // cluster's own instances.
 func emptied(node api.Node) bool {
-	if len(node.Staying) > 0 {
-		return node.State == cluster.NodeMaintenance && node.Instances <= len(node.Staying)
+	if node.Remaining.Items > 0 {
+		return false
+	}
+	if staying := cluster.StayingInstances(node.Staying); staying > 0 {
+		return node.State == cluster.NodeMaintenance && node.Instances <= staying
 	}
 	return node.Instances == 0 && node.VCPUsAllocated == 0 && node.MemoryMiBAllocated == 0
 }

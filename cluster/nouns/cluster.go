@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -121,11 +122,33 @@ func Staying(node api.Node) error {
 	}
 	var named []string
 	for _, stay := range node.Staying[:min(maxNamed, len(node.Staying))] {
-		named = append(named, fmt.Sprintf("%s of tenant %s stays: %s", stay.Name, stay.Tenant, stay.Reason))
+		named = append(named, fmt.Sprintf("%s of tenant %s stays: %s", strings.TrimSpace(stay.Noun+" "+stay.Name), stay.Tenant, stay.Reason))
 	}
 	if more := len(node.Staying) - len(named); more > 0 {
 		named = append(named, fmt.Sprintf("%d more stay, which `ciao show node -o json` names", more))
 	}
-	return fmt.Errorf("node %s: %w: %s; to move those without local data, add or restore a suitable node",
-		node.Hostname, cluster.ErrConflict, strings.Join(named, "; "))
+	remedy := "to move those without local data, add or restore a suitable node"
+	if node.WithData {
+		remedy = "repeat the command to retry at once"
+	} else if slices.ContainsFunc(node.Staying, func(s cluster.Stay) bool { return s.Cause == cluster.CauseLocalVolume }) {
+		remedy = "`ciao evacuate --with-data` also moves volumes; " + remedy
+	}
+	return fmt.Errorf("node %s: %w: %s; %s", node.Hostname, cluster.ErrConflict, strings.Join(named, "; "), remedy)
+}
+
+// Emptying says what the evacuation of a node waits for.
+func Emptying(node api.Node) string {
+	left := node.Remaining
+	switch {
+	case len(left.Moving) > 0 && left.Total > 0:
+		return fmt.Sprintf("moving %s: %d%% of %s; %d left on %s",
+			strings.Join(left.Moving, ", "), min(100, 100*left.Done/left.Total), Size(left.Total), left.Items, node.Hostname)
+	case len(left.Moving) > 0:
+		return fmt.Sprintf("moving %s; %d left on %s", strings.Join(left.Moving, ", "), left.Items, node.Hostname)
+	case left.Items > 0:
+		return fmt.Sprintf("waiting for the next move; %d left on %s", left.Items, node.Hostname)
+	case node.Instances == 1:
+		return "waiting for 1 instance to leave " + node.Hostname
+	}
+	return fmt.Sprintf("waiting for %d instances to leave %s", node.Instances, node.Hostname)
 }

@@ -76,6 +76,8 @@ func needed(original *member, replacement cluster.Instance) bool {
 		return false
 	case original.hasVolumes: // attached meanwhile
 		return false
+	case original.node.WithData && state.DataOutsideVolumes(original.Instance) != "": // a move takes it
+		return false
 	case original.Node == "":
 		// its node was lost, so it moves itself, unless the replacement is active already
 		return replacement.State == cluster.Active

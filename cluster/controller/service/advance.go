@@ -73,6 +73,8 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 		m.restored = restored && m.Created.Before(restoration.Time)
 		node := locate(r, m)
 		m.unjudged = m.away || node.Impaired || cnciAway
+		_, m.moving = state.MoveOf(tx, m.ID)
+		m.movable = node.WithData
 		_, m.restoring = state.RestoreOf(r, m.Instance)
 		m.canPull = env.Nodes != nil && slices.Contains(node.Features, cluster.FeatureEarlyPull)
 		m.evacuating = state.Leaving(node) && m.MovedByService() && !m.Retired && m.State == cluster.Active &&
@@ -151,7 +153,7 @@ func commit(tx store.Tx, env loop.Env, before cluster.Service, d decision) error
 			return err
 		}
 	}
-	if reflect.DeepEqual(before, d.row) {
+	if reflect.DeepEqual(before, d.row) && !d.racesMove {
 		return nil
 	}
 	if err := keepPortsIfTaken(tx, env.Site, before, &d.row); err != nil {

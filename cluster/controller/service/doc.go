@@ -8,7 +8,8 @@
 // The guarantees in docs/use/services.md rest on four rules, and TestModel checks them:
 //
 //   - A ready instance goes down only in update or shrink, and only if the others make up for it
-//     (spares). The reconciler leaves evacuations to the service for that reason.
+//     (spares). The reconciler leaves evacuations to the service for that reason, and a move
+//     with data waits for its [Turn].
 //   - Before it goes down, its successor has its image (pull) and its quota (handOver).
 //   - While an update stands still, new instances get the last good revision (revisionOfNew).
 //   - An instance that may still run keeps its place (lingers), unless on_lost gives it up.

@@ -14,6 +14,8 @@ type member struct {
 	away       bool // its node is not connected
 	unjudged   bool // its node is away or impaired, or its CNCI is away, so failed checks prove nothing
 	evacuating bool // it can and must leave its node
+	moving     bool // a move may stop it at any time
+	movable    bool // its node's evacuation may begin a move of it
 	misplaced  bool // the volumes of the current revision are on another node
 	restored   bool // its row is from a backup, so it may have been ready since
 	restoring  bool // it waits for its data
@@ -51,7 +53,7 @@ func (m *member) outdated() bool { return m.needs > relabel }
 
 // excused reports whether it may be working although it cannot be seen to.
 func (m *member) excused() bool {
-	return m.away || m.restoring || m.State == cluster.Missing || m.unjudged && m.State == cluster.Active && !m.good()
+	return m.away || m.restoring || m.Departing || m.Arriving != "" || m.State == cluster.Missing || m.unjudged && m.State == cluster.Active && !m.good()
 }
 
 // data names what its deletion would discard; empty if nothing.

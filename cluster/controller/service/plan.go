@@ -39,6 +39,8 @@ type decision struct {
 	events  []cluster.Event
 	errands []errand  // that are open after the steps
 	due     time.Time // when to plan again even if nothing changes; zero is never
+	// the row is written even if it is unchanged, so that the steps conflict with [TakeTurn]
+	racesMove bool
 }
 
 // step changes one instance, or creates one if after has no id.
@@ -86,6 +88,7 @@ func (p *planner) finish() decision {
 	for k, e := range p.edits {
 		p.steps[k] = step{before: *e.before, after: e.member.Instance, beyondQuota: e.member.beyondQuota}
 	}
+	p.racesMove = len(p.steps) > 0 && slices.ContainsFunc(p.members, func(m *member) bool { return m.movable })
 	p.noteAhead()
 	p.releaseShares()
 	p.row, p.errands = p.service, p.openErrands()

@@ -28,7 +28,7 @@ func Run(ctx context.Context, env loop.Env) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	return a.Run(ctx, env, a.follow, a.planNext,
-		state.Services, state.Instances, state.Nodes, state.Subnets, state.Secrets, state.Tenants, state.Usages, state.Volumes)
+		state.Services, state.Instances, state.Nodes, state.Subnets, state.Secrets, state.Tenants, state.Usages, state.Volumes, state.Moves)
 }
 
 // agenda says which services to plan. Losing it costs one look at each.
@@ -105,6 +105,15 @@ func (a *agenda) follow(commit store.Commit) {
 	for row := range state.Secrets.Changes(commit) {
 		a.addAll(state.ServicesWithSecret(r, row.New))
 	}
+	for row := range state.Moves.Changes(commit) {
+		if row.Created || !row.Deleted && !row.New.Phase.Ended() {
+			continue
+		}
+		for _, id := range row.Old.Instances { // they count as available again
+			i, _ := state.PeekInstance(r, id)
+			a.Add(i.Tenant, i.Service)
+		}
+	}
 	a.followNodes(r, commit)
 }
 
@@ -135,10 +144,11 @@ func (a *agenda) followNodes(r store.Reader, commit store.Commit) {
 
 // aspect is what plans read of a node.
 type aspect struct {
-	missing, impaired, evacuated, leaving, discardData bool
-	capacity                                           cluster.Resources
+	missing, impaired, evacuated, leaving, discardData, withData bool
+	notLive                                                      int
+	capacity                                                     cluster.Resources
 }
 
 func aspectOf(n cluster.Node) aspect {
-	return aspect{n.State == cluster.NodeMissing, n.Impaired, n.Evacuated, state.Leaving(n), n.DiscardData, n.Capacity}
+	return aspect{n.State == cluster.NodeMissing, n.Impaired, n.Evacuated, state.Leaving(n), n.DiscardData, n.WithData, len(n.NotLive), n.Capacity}
 }

@@ -63,7 +63,7 @@ func (p *planner) running() int { return p.service.Spec.Count - count(p.staying(
 // for one that has passed it. Every ready instance that the service takes down passes this test.
 func (p *planner) spares(m *member, floor int) bool {
 	return floor <= count(p.staying(), func(other *member) bool {
-		return other != m && other.good() && !other.away && !other.Member.Rechecking && (m.onTrial() || !other.onTrial())
+		return other != m && other.good() && !other.away && !other.moving && !other.Member.Rechecking && (m.onTrial() || !other.onTrial())
 	})
 }
 
@@ -136,7 +136,7 @@ func (p *planner) hasTurn(m *member, early bool) bool {
 func (p *planner) madeUpFor() bool {
 	extras := p.extras()
 	return len(extras) > 0 && len(p.counted()) > p.service.Spec.Count &&
-		!slices.ContainsFunc(extras, func(m *member) bool { return !m.good() || m.onTrial() || m.away || m.evacuating })
+		!slices.ContainsFunc(extras, func(m *member) bool { return !m.good() || m.onTrial() || m.away || m.evacuating || m.moving })
 }
 
 func (p *planner) takeDown(m *member, early bool) {

@@ -67,13 +67,32 @@ func keptData(r store.Reader, i cluster.Instance) string {
 	return localData(i)
 }
 
+// MovesWithData reports whether a node's evacuation leaves an instance to a move, because it has
+// local data or is a running VM in Ceph. Those that must share its node go with it.
+func MovesWithData(r store.Reader, n cluster.Node, i cluster.Instance) bool {
+	switch {
+	case !n.WithData || i.Node != n.ID || i.IsCNCI() || i.Retired || i.Desired == cluster.WantDeleted || i.State == cluster.Pending:
+		return false
+	case BoundVolume(r, i.ID) != "":
+		return true
+	case i.State == cluster.Stopping && i.Desired == cluster.WantActive: // it has begun to leave
+		return false
+	}
+	for v := range Volumes.By(r, ByInstance, i.ID) {
+		if AwaitsCopy(v, i) || v.Shared() && Runs(i) && !slices.Contains(n.NotLive, i.ID) {
+			return true
+		}
+	}
+	return DataOutsideVolumes(i) != ""
+}
+
 // CheckDiskStays refuses to start a stopped VM with `drain: start-first` on an evacuated node,
 // which it would then leave without its disk. Other instances with local data start in place.
 func CheckDiskStays(r store.Reader, i cluster.Instance) error {
 	if i.Kind != cluster.KindVM || i.Spec.Drain != cluster.StartFirst || i.Service != "" || !Ended(i.State) || keptData(r, i) == "" {
 		return nil
 	}
-	if n, err := Nodes.Get(r, i.Node); err != nil || !n.Evacuated || BoundVolume(r, i.ID) != "" {
+	if n, err := Nodes.Get(r, i.Node); err != nil || !n.Evacuated || n.WithData || BoundVolume(r, i.ID) != "" {
 		return nil
 	}
 	return fmt.Errorf("%w: its disk is on a node in maintenance; start it when an operator has restored that node", cluster.ErrConflict)

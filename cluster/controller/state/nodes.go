@@ -62,6 +62,10 @@ func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instan
 func StayOf(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) cluster.Stay {
 	stay := cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant}
 	movers := moversWith(r, i)
+	if awaitsMove(r, i.Node, movers) {
+		stay.Cause, stay.Reason = cluster.CauseMoving, "it moves with its data"
+		return stay
+	}
 	for _, mover := range movers {
 		if _, waits := RestoreOf(r, mover); waits && mover.State != cluster.Pending {
 			stay.Cause, stay.Volume, stay.Reason = cluster.CauseLocalData, "", fmt.Sprintf("the data of %s is being restored on this node", mover.Name)
@@ -71,7 +75,8 @@ func StayOf(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) c
 		// The flag does not help an instance with a local volume.
 		if data != "" && volume == "" {
 			stay.Cause, stay.Volume = cluster.CauseLocalData, ""
-			stay.Reason = fmt.Sprintf("the %s of %s is on this node; `ciao evacuate --discard-data` moves it and deletes that data", data, mover.Name)
+			stay.Reason = fmt.Sprintf("the %s of %s is on this node; `ciao evacuate --with-data` moves it with that data, "+
+				"and `ciao evacuate --discard-data` deletes the data", data, mover.Name)
 			return stay
 		}
 		stay.Volume = cmp.Or(stay.Volume, volume)
@@ -87,6 +92,15 @@ func StayOf(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) c
 		stay.Cause = cluster.CauseLocalVolume
 	}
 	return stay
+}
+
+// awaitsMove reports whether a move takes one of the instances from a node, now or later.
+func awaitsMove(r store.Reader, node string, instances []cluster.Instance) bool {
+	n, _ := Nodes.Get(r, node)
+	return slices.ContainsFunc(instances, func(i cluster.Instance) bool {
+		_, moving := MoveOf(r, i.ID)
+		return moving || MovesWithData(r, n, i)
+	})
 }
 
 // unsuitable reports whether all nodes but one have an obstacle, and counts them by obstacle.
