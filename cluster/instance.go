@@ -81,6 +81,9 @@ type Instance struct {
 
 	// a move is about to stop it, so it is not ready and gets no new connections
 	Departing bool `json:"departing,omitempty"`
+	Drained   bool `json:"drained,omitempty"` // departing: its CNCI and the ingress have dropped it
+	// active: it has moved live, and Node has yet to report that it has resumed
+	Resuming bool `json:"resuming,omitempty"`
 	// id of the committed Move whose data Node has yet to install; it gets no command until then
 	Arriving string `json:"arriving,omitempty"`
 

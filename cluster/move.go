@@ -49,6 +49,8 @@ type Move struct {
 	Evacuation bool        `json:"evacuation,omitempty"` // the evacuation of From has begun it
 	Withdrawn  bool        `json:"withdrawn,omitempty"`  // that evacuation has cancelled it
 	Live       bool        `json:"live,omitempty"`       // no instance stops
+	Chosen     bool        `json:"chosen,omitempty"`     // the cluster chose To, and may choose again
+	Refused    []string    `json:"refused,omitempty"`    // ids of chosen nodes that refused the cargo
 
 	Phase    MovePhase    `json:"phase"`
 	Reason   string       `json:"reason,omitempty"`
@@ -60,6 +62,7 @@ type Move struct {
 	Attempt    string `json:"attempt,omitempty"`
 	Attempts   int    `json:"attempts,omitempty"`
 	Cancelling bool   `json:"cancelling,omitempty"`
+	Installed  bool   `json:"installed,omitempty"` // committed: the target has put its copy in place
 
 	Sent     int64     `json:"sent,omitempty"`  // bytes, once it is committed
 	Pause    Duration  `json:"pause,omitempty"` // on the source, until it was sealed
@@ -67,7 +70,13 @@ type Move struct {
 	Finished time.Time `json:"finished,omitzero"`
 }
 
-// Causes of a failed move.
+// Receives reports whether a node is the target of an attempt that may still be committed. It then
+// needs the images and secrets of the instances.
+func (m Move) Receives(node string) bool {
+	return m.To == node && m.Attempt != "" && (m.Phase == MovePending || m.Phase == MoveCopying || m.Phase == MoveFinishing)
+}
+
+// Causes of a failed move, beside [CauseChanged] and [CauseNoNode].
 const (
 	CauseNotLive     Cause = "not-live"    // a VM cannot migrate live to the target, but can with a restart
 	CauseInterrupted Cause = "interrupted" // a node or the link between them has failed; a retry may succeed

@@ -215,6 +215,7 @@ func (c *Controller) OpenBlob(ctx context.Context, node, digest string) (io.Read
 		for volume := range state.Volumes.By(r, state.ByNode, node) {
 			needed = needed || volume.Image != nil && volume.Image.Digest == digest
 		}
+		needed = needed || receivesImage(r, node, digest)
 		return nil
 	})
 	if err == nil && !needed {
@@ -224,4 +225,24 @@ func (c *Controller) OpenBlob(ctx context.Context, node, digest string) (io.Read
 		return nil, err
 	}
 	return contentOf(ctx, blobs, c.mirror, digest)
+}
+
+// receivesImage reports whether an instance that is moving to a node needs a content to start.
+func receivesImage(r store.Reader, node, digest string) bool {
+	for m := range state.UnfinishedMoves(r) {
+		if !m.Receives(node) {
+			continue
+		}
+		for _, id := range m.Instances {
+			if i, _ := state.PeekInstance(r, id); i.Image != nil && i.Image.Digest == digest {
+				return true
+			}
+			for v := range state.Volumes.By(r, state.ByInstance, id) {
+				if v.Image != nil && v.Image.Digest == digest && !v.Made {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }

@@ -211,7 +211,7 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 	if address != "" { // otherwise nodes cannot join streams
 		nodes := controller.NodeRequests{Controller: both.Controller}
 		both.env.Nodes, both.env.Tasks, both.env.Proxy = nodes, nodes.Task, nodes.Proxy
-		both.env.Unseal, both.env.Keys = both.secrets.OpenRepository, both.secrets
+		both.env.Unseal, both.env.Keys, both.env.Address = both.secrets.OpenRepository, both.secrets, address
 		both.archives = e.clusterBackups(authority, both.secrets, files, nodes.Task)
 	}
 	return both, nil

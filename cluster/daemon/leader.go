@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/move"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
 	"github.com/ciaocloud/ciao/cluster/controller/resize"
@@ -40,6 +41,7 @@ var loops = []loop.Func{
 	lead.Run,
 	failover.Run,
 	deletion.Run,
+	move.Run,
 	replacement.Run,
 	restore.Run,
 	resize.Run,

@@ -17,7 +17,9 @@ func MayServe(i cluster.Instance) bool {
 }
 
 // Member reports whether a service's instance is or may be running, and is not meant to stop.
-func Member(i cluster.Instance) bool { return (state.Runs(i) || MayServe(i)) && !i.Retired }
+func Member(i cluster.Instance) bool {
+	return (state.Runs(i) || MayServe(i)) && !i.Retired && !i.Departing
+}
 
 // WithoutReplaced removes the missing members of a service once the others make up its count,
 // because two copies of a database must not share an address. It modifies members.

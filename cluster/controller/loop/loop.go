@@ -29,6 +29,8 @@ type Env struct {
 	Nodes Nodes
 	// Tasks runs long tasks on nodes; nil if nodes cannot reach this controller.
 	Tasks task.Runner
+	// Address is where nodes reach this controller's API, host:port. It is set if Tasks is.
+	Address string
 	// Unseal is secret.Vault.OpenRepository. It is set if Tasks is.
 	Unseal func(cluster.Repository) (task.Repository, error)
 	// Keys is a secret.Vault. It is set if Tasks is.

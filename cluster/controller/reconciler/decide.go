@@ -24,8 +24,9 @@ const (
 	inquire                // ask its node for its inventory
 	// the same, because the node has been silent about a command for too long
 	question
-	mark   // record a state or a reason
-	revive // start an ended CNCI again
+	mark    // record a state or a reason
+	revive  // start an ended CNCI again
+	drained // record that a departing instance gets no new connections
 )
 
 // operands are those of the actions that are commands.
@@ -102,6 +103,7 @@ type surroundings struct {
 	obstacle    string        // why it is not ready
 	tooOld      string        // why its node's version cannot start it
 	restoring   string        // why its data is not ready
+	arriving    bool          // a move has yet to install one of its volumes
 	settling    time.Time     // nothing may be placed or started before
 	drained     time.Time     // it may get its service's connections until then
 }
@@ -113,6 +115,9 @@ func decide(i cluster.Instance, m memory, s surroundings, t Timing, now time.Tim
 	d := decider{i, m, s, t, now}
 	if s.succeeded && i.State == cluster.Pending && i.Node == "" {
 		return decision{} // its node was lost, and its replacement is about to take over
+	}
+	if i.Arriving != "" && i.State != cluster.Missing {
+		return d.arriving()
 	}
 	if s.leaving && !s.stays {
 		if next, leaves := d.leave(); leaves {
@@ -127,7 +132,7 @@ func decide(i cluster.Instance, m memory, s surroundings, t Timing, now time.Tim
 	case cluster.Starting:
 		return d.running(d.start())
 	case cluster.Active:
-		return d.running(decision{})
+		return d.running(d.active())
 	case cluster.Stopping:
 		return d.bound(d.tell(stop, "stop"))
 	case cluster.Missing:
@@ -237,6 +242,9 @@ func (d decider) start() decision {
 			return d.mark(d.i.State, why)
 		}
 		return decision{}
+	}
+	if d.s.arriving {
+		return decision{wake: d.now.Add(d.t.PlaceAgain)}
 	}
 	if d.now.Before(d.s.settling) {
 		return decision{wake: d.s.settling}

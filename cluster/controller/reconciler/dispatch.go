@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	commands "github.com/ciaocloud/ciao/cluster/controller/command"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
-	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -104,14 +104,15 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 	s.company = r.companyOf(view, i)
 	s.leaving = i.Node != "" && r.node(i.Node).leaving()
 	if s.leaving {
-		s.stays = state.NoOtherNode(view, r.overcommit, i) != ""
+		_, moving := state.MoveOf(view, i.ID)
+		s.stays = moving || state.NoOtherNode(view, r.overcommit, i) != ""
 	}
 	if i.State == cluster.Scheduled {
 		s.ready, s.obstacle = r.readiness(view, i)
 	}
 	if i.State == cluster.Scheduled || i.State == cluster.Starting {
 		s.tooOld, _ = tooOld(view, i, i.Node)
-		s.restoring = restoring(view, i)
+		s.restoring, s.arriving = restoring(view, i), volumesArriving(view, i.ID)
 	}
 	return s
 }
@@ -127,6 +128,8 @@ func (r *Reconciler) perform(view store.Reader, i cluster.Instance, m *memory, d
 	case revive:
 		m.revivals++
 		r.editUnchanged(i, func(i *cluster.Instance) { state.Restart(i, now.UTC()) })
+	case drained:
+		r.editUnchanged(i, func(i *cluster.Instance) { i.Drained = i.Departing })
 	case forget:
 		r.forget(i.ID)
 	default:
@@ -194,19 +197,7 @@ func (r *Reconciler) forget(id string) {
 }
 
 func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Start {
-	tenant, _ := state.Tenants.Get(view, i.Tenant) // a CNCI may outlive it
-	body := payload.Start{
-		Instance: i.ID, Generation: i.Generation, Name: i.Name, Tenant: i.Tenant, Kind: i.Kind, Spec: quota.Cap(tenant.Quota, i.Spec),
-		Network:    payload.Attachment{MAC: i.MAC, Addresses: i.Addresses},
-		Privileged: i.Spec.NeedsPrivilege() && tenant.Permissions.PrivilegedContainers,
-	}
-	body.Volumes, body.Peers, body.Root = r.volumesOn(view, i.ID), i.Peers(), i.Root
-	if i.Image != nil {
-		body.Image = &payload.Image{Content: *i.Image, Controller: r.address}
-	}
-	if len(i.Spec.Secrets) > 0 || i.MayPull() {
-		body.SecretsAt = r.address
-	}
+	body := commands.Start(view, i, r.address)
 	if n := r.networks[i.Subnet]; n != nil {
 		body.Network.Subnet = r.attach(view, n, i.Node)
 	}

@@ -13,7 +13,10 @@
 //
 //   - At most one node is ever told to start a given (instance, generation), because the placement
 //     is recorded before the start is sent. A refused start goes elsewhere only after the refusing
-//     node has confirmed that it holds nothing. An instance that has once been active never moves.
+//     node has confirmed that it holds nothing. An instance that has once been active changes
+//     its node only by an evacuation or a move.
+//   - The target of a move gets no command for an instance or a volume before it has installed the
+//     data, and neither node's copy is a stray while the move lasts.
 //   - A node is recorded only where it breaks no group: instances that must be together have one
 //     node, those that must be spread have different ones, but for failed ones. What an evacuation
 //     finds no other node for goes on running where it is.

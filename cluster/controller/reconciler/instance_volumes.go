@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	commands "github.com/ciaocloud/ciao/cluster/controller/command"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -99,17 +100,6 @@ func bindVolumes(tx store.Tx, instance, node string) (bool, error) {
 	return true, nil
 }
 
-// volumesOn are the volumes that a start gives to an instance, in order, without those that are
-// being detached.
-func (r *Reconciler) volumesOn(view store.Reader, instance string) (all []payload.Volume) {
-	for _, m := range state.MountsOf(view, instance) {
-		if m.Volume.State != cluster.VolumeDetaching {
-			all = append(all, r.volumeOf(m.Volume, m.Place))
-		}
-	}
-	return all
-}
-
 // deleteOf is the command that removes an instance from its node. The node hears of a volume that
 // was attached to a stopped instance only with the next command, and this one is its last chance to
 // copy the covered files. An instance that only moves takes its volumes along instead.
@@ -119,30 +109,9 @@ func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Del
 		return command
 	}
 	if slices.ContainsFunc(state.MountsOf(view, i.ID), state.Mount.KeepsCoveredFiles) {
-		command.Volumes = r.volumesOn(view, i.ID)
+		command.Volumes = commands.Volumes(view, i.ID, r.address)
 	}
 	return command
-}
-
-func (r *Reconciler) volumeOf(v cluster.Volume, place cluster.VolumePlace) payload.Volume {
-	body := payload.Volume{
-		ID:       v.ID,
-		Name:     state.VolumeName(v),
-		Storage:  v.Storage,
-		Token:    v.Token,
-		Content:  v.Content,
-		SizeMiB:  v.SizeMiB,
-		Source:   v.Source,
-		Made:     v.Made,
-		Target:   place.Target,
-		ReadOnly: place.ReadOnly,
-		Subpath:  place.Subpath,
-		Shared:   place.Shared,
-	}
-	if v.Image != nil && !v.Made {
-		body.Image = &payload.Image{Content: *v.Image, Controller: r.address}
-	}
-	return body
 }
 
 // restoring returns the reason why an instance must wait for a restore; empty if it may start.

@@ -182,6 +182,9 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 			return nil, err
 		}
 		before, err := state.Instances.Get(tx, report.Instance)
+		if before.Node != node && inTransit(tx, report.Instance, node) {
+			return nil, nil
+		}
 		if err != nil {
 			restored := state.Restored(tx)
 			if report.State == cluster.Gone || restored && r.stillInBatch(tx, report.Instance) {

@@ -139,7 +139,7 @@ func watched() []string {
 	return []string{
 		state.Ingress.Name(), state.Instances.Name(), state.Batches.Name(), state.Subnets.Name(), state.Nodes.Name(),
 		state.Tenants.Name(), state.Restorations.Name(), state.Restores.Name(), state.Pools.Name(), state.ExternalIPs.Name(),
-		state.Volumes.Name(), state.Services.Name(), state.SecurityGroups.Name(), state.Controllers.Name(),
+		state.Volumes.Name(), state.Services.Name(), state.SecurityGroups.Name(), state.Controllers.Name(), state.Moves.Name(),
 	}
 }
 

@@ -27,6 +27,8 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 	switch {
 	case i.Node != node && gone:
 		return i, nothing
+	case i.Node == node && i.Arriving != "" && i.State != cluster.Missing: // it has had no command yet
+		return i, nothing
 	case i.Node != node: // a node that was lost may still have an instance that runs elsewhere now
 		return i, stray
 	case report.Generation < i.Generation && i.State == cluster.Missing && !gone:
@@ -57,6 +59,8 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 		return i, changed
 	case i.State == cluster.Pending:
 		return i, nothing
+	case i.Resuming && report.State == cluster.Starting && report.Cause == "" && report.Restarts == 0:
+		return before, nothing // it stays in its service's balancer
 	}
 	next, ok := reported(i, report)
 	if ok && i.Spec.OnExit == cluster.RunOnce {
@@ -83,7 +87,7 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 			i.Refusals = refusedBy(i.Refusals, node, i.Reason)
 		}
 	case cluster.Active:
-		i.Bound, i.Paused = true, report.Paused
+		i.Bound, i.Paused, i.Resuming = true, report.Paused, false
 	case cluster.Exited, cluster.Stopped:
 		i.Bound = i.Bound || report.State == cluster.Exited
 		i.ExitCode = report.ExitCode
@@ -190,7 +194,7 @@ func same(a, b cluster.Instance) bool {
 	}
 	return a.State == b.State && a.Reason == b.Reason && a.Bound == b.Bound && a.Node == b.Node &&
 		a.Generation == b.Generation && a.Restarts == b.Restarts && code(a.ExitCode) == code(b.ExitCode) &&
-		a.ImageVolumes == b.ImageVolumes && a.Cause == b.Cause && a.Paused == b.Paused
+		a.ImageVolumes == b.ImageVolumes && a.Cause == b.Cause && a.Paused == b.Paused && a.Resuming == b.Resuming
 }
 
 // changeEvent is the event of a changed instance; none, without a reason, when the change is not

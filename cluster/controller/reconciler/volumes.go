@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	commands "github.com/ciaocloud/ciao/cluster/controller/command"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -25,13 +26,20 @@ func (r *Reconciler) observeVolumes(batch store.Commit) {
 			delete(r.ordered, row.Key) // the last order was about another state
 			r.deadlines.set(subject{ofVolume, row.Key}, noTime)
 		}
-		if row.Old.Restoring != row.New.Restoring {
+		if row.Old.Restoring != row.New.Restoring || row.Old.Arriving != row.New.Arriving {
 			for _, user := range row.Old.Users() {
 				r.wake(user)
 			}
 		}
 		if !row.Deleted && unfinished(row.New) {
 			r.agenda.volumes.Add(row.New.Tenant, row.Key)
+		}
+	}
+	for row := range state.Moves.Changes(batch) {
+		if !row.Old.Phase.Ended() && (row.Deleted || row.New.Phase.Ended()) {
+			for _, id := range row.Old.Instances {
+				r.wake(id) // an evacuation may now take it away
+			}
 		}
 	}
 	for row := range state.Restores.Changes(batch) {
@@ -72,11 +80,15 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 		if err != nil || !unfinished(v) {
 			continue
 		}
+		if awaitsMove(view, v) {
+			r.deadlines.set(subject{ofVolume, id}, now.Add(r.timing.PlaceAgain))
+			continue
+		}
 		if v.State == cluster.VolumeDeleting && (r.keep.inCeph(v) || !v.Shared() && (v.Node == "" || lostForGood(view, v.Node))) {
 			r.removeVolume(id)
 			continue
 		}
-		order := payload.VolumeOrder{Volume: r.volumeOf(v, v.Place), Delete: v.State == cluster.VolumeDeleting}
+		order := payload.VolumeOrder{Volume: commands.Volume(v, v.Place, r.address), Delete: v.State == cluster.VolumeDeleting}
 		if order.Delete {
 			order.Disposal, order.Deletion = r.keep.disposal(r.keep.keeps(v)), deletionID(v, v.Node)
 		}

@@ -140,7 +140,8 @@ func (v *Vault) Deliver(ctx context.Context, node, instance string) (map[string]
 	return values, nil
 }
 
-// placed returns the newest state of the store, and an instance that is to run on a node.
+// placed returns the newest state of the store, and an instance that is to run on a node, or is
+// moving to it.
 func (v *Vault) placed(ctx context.Context, node, instance string) (store.Reader, cluster.Instance, error) {
 	// another controller may have placed the instance, or changed a value, a moment ago
 	if err := v.store.Sync(ctx); err != nil {
@@ -148,7 +149,8 @@ func (v *Vault) placed(ctx context.Context, node, instance string) (store.Reader
 	}
 	r := v.store.Latest()
 	i, err := state.Instances.Get(r, instance)
-	if err != nil || i.Node != node || i.Desired == cluster.WantDeleted {
+	move, _ := state.MoveOf(r, instance)
+	if err != nil || i.Node != node && !move.Receives(node) || i.Desired == cluster.WantDeleted {
 		return nil, i, fmt.Errorf("secrets of instance %.40q: %w: it is not to run on this node", instance, cluster.ErrPermission)
 	}
 	return r, i, nil

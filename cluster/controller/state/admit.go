@@ -155,6 +155,7 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.Probe, i.Check, i.AgentLost = cluster.Verdict{}, cluster.Verdict{}, time.Time{}
 	i.Reason, i.Cause, i.Refusals, i.ExitCode, i.Restarts = "", "", nil, nil, 0
 	i.Replaces, i.Replacement, i.Retired, i.Routed = "", "", false, false
+	i.Departing, i.Drained, i.Resuming, i.Arriving = false, false, false, ""
 	i.Created, i.Changed = now, now
 	if t.original != nil {
 		i.Replaces, i.Restoring = t.original.ID, ""

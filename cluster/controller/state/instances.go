@@ -99,7 +99,7 @@ func WantDeleted(i *cluster.Instance, now time.Time) {
 func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Time) {
 	if i.State != state {
 		i.State, i.Changed = state, now
-		i.Probe, i.Check, i.Paused = cluster.Verdict{}, cluster.Verdict{}, false
+		i.Probe, i.Check, i.Paused, i.Resuming = cluster.Verdict{}, cluster.Verdict{}, false, false
 	}
 	i.Reason, i.Cause = reason, ""
 	i.Displaced = i.Displaced && state != cluster.Active && !Ended(state)

@@ -1,0 +1,70 @@
+// Package command builds the commands that tell nodes about instances and volumes. The reconciler
+// sends them, and a move uses them to describe its instances to the target.
+//
+// In each function, controller is the host:port from which the node fetches images and secrets.
+package command
+
+import (
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/quota"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Start returns the command that starts an instance, without the paths of its subnet.
+func Start(r store.Reader, i cluster.Instance, controller string) payload.Start {
+	tenant, _ := state.Tenants.Get(r, i.Tenant) // a CNCI may outlive it
+	body := payload.Start{
+		Instance:   i.ID,
+		Generation: i.Generation,
+		Name:       i.Name,
+		Tenant:     i.Tenant,
+		Kind:       i.Kind,
+		Spec:       quota.Cap(tenant.Quota, i.Spec),
+		Network:    payload.Attachment{MAC: i.MAC, Addresses: i.Addresses},
+		Privileged: i.Spec.NeedsPrivilege() && tenant.Permissions.PrivilegedContainers,
+		Volumes:    Volumes(r, i.ID, controller),
+		Peers:      i.Peers(),
+		Root:       i.Root,
+	}
+	if i.Image != nil {
+		body.Image = &payload.Image{Content: *i.Image, Controller: controller}
+	}
+	if len(i.Spec.Secrets) > 0 || i.MayPull() {
+		body.SecretsAt = controller
+	}
+	return body
+}
+
+// Volumes returns an instance's volumes in order, without those that are being detached.
+func Volumes(r store.Reader, instance, controller string) (all []payload.Volume) {
+	for _, m := range state.MountsOf(r, instance) {
+		if m.Volume.State != cluster.VolumeDetaching {
+			all = append(all, Volume(m.Volume, m.Place, controller))
+		}
+	}
+	return all
+}
+
+// Volume describes a volume at one place in an instance.
+func Volume(v cluster.Volume, place cluster.VolumePlace, controller string) payload.Volume {
+	body := payload.Volume{
+		ID:       v.ID,
+		Name:     state.VolumeName(v),
+		Storage:  v.Storage,
+		Token:    v.Token,
+		Content:  v.Content,
+		SizeMiB:  v.SizeMiB,
+		Source:   v.Source,
+		Made:     v.Made,
+		Target:   place.Target,
+		ReadOnly: place.ReadOnly,
+		Subpath:  place.Subpath,
+		Shared:   place.Shared,
+	}
+	if v.Image != nil && !v.Made {
+		body.Image = &payload.Image{Content: *v.Image, Controller: controller}
+	}
+	return body
+}

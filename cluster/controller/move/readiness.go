@@ -1,0 +1,194 @@
+package move
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// This file decides whether a cargo can move now, later or not at all.
+
+// check refuses a cargo that waiting would not help.
+func (c cargo) check(r store.Reader, move string) error {
+	for _, id := range c.ids() {
+		for other := range state.Moves.By(r, state.ByOriginal, id) {
+			// If the cargoes of two queued moves have merged, the first to begin takes all.
+			if other.ID != move && !other.Phase.Ended() && (move == "" || other.Attempts > 0) {
+				return state.Conflictf("%s is already part of move %s (%s); wait until that has finished, or cancel it", c.name, other.ID, other.Name)
+			}
+		}
+	}
+	for _, v := range c.volumes {
+		if v.State == cluster.VolumeLost {
+			return state.Conflictf("volume %s is lost: %s; restore or delete it", state.VolumeName(v), v.Reason)
+		}
+		if v.Restoring == "" {
+			continue
+		}
+		if restore, err := state.Restores.Get(r, v.Restoring); err == nil && restore.State == cluster.CopyFailed {
+			return state.BeingRestored(r, restore.ID, "volume", state.VolumeName(v))
+		}
+	}
+	for _, i := range c.instances {
+		if restore, waits := state.RestoreOf(r, i); waits && restore.State == cluster.CopyFailed {
+			return state.BeingRestored(r, restore.ID, "instance", i.Name)
+		}
+		for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
+			if state.Ended(i.State) && state.AwaitsCopy(v, i) {
+				return state.Conflictf("the new volume %s has yet to get the files that it covers in instance %s; start the instance once, or detach the volume",
+					state.VolumeName(v), i.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkRunsOnce refuses an instance that a stop would end for good.
+func (c cargo) checkRunsOnce() error {
+	for _, i := range c.instances {
+		if runsOnce(i) {
+			return state.Conflictf("instance %s runs only once, so it cannot continue on another node; wait until it has ended, or stop it", i.Name)
+		}
+	}
+	return nil
+}
+
+func runsOnce(i cluster.Instance) bool {
+	return i.Spec.OnExit == cluster.RunOnce && !state.Ended(i.State)
+}
+
+// running reports whether an instance starts on the target.
+func running(i cluster.Instance) bool {
+	return i.Desired == cluster.WantActive && !state.Ended(i.State)
+}
+
+// How long a move waits for an obstacle.
+const (
+	waitForChange = 10 * time.Minute // an instance or volume that is between two states
+	waitForWork   = 12 * time.Hour   // a copy of data, or a job
+	waitForNode   = 2 * time.Minute
+)
+
+// obstacle is something that a move waits for. The zero value is none.
+type obstacle struct {
+	reason   string
+	patience time.Duration
+}
+
+func waitingFor(patience time.Duration, format string, arguments ...any) obstacle {
+	return obstacle{"waiting for " + fmt.Sprintf(format, arguments...), patience}
+}
+
+// obstacle returns what must end before the cargo can be copied.
+func (c cargo) obstacle(r store.Reader) obstacle {
+	for _, v := range slices.Concat(c.volumes, c.disks) {
+		switch name := state.VolumeName(v); {
+		case v.Restoring != "":
+			return waitingFor(waitForWork, "the restore of volume %s", name)
+		case v.State == cluster.VolumeCreating:
+			return waitingFor(waitForWork, "the creation of volume %s", name)
+		case v.State.Changing():
+			return waitingFor(waitForChange, "volume %s, which is %s", name, v.State)
+		case v.Growing:
+			return waitingFor(waitForChange, "volume %s, which is growing", name)
+		}
+	}
+	for _, i := range c.unplaced {
+		if i.Restoring != "" {
+			return waitingFor(waitForWork, "the restore of instance %s", i.Name)
+		}
+	}
+	for _, i := range c.instances {
+		switch {
+		case i.Restoring != "":
+			return waitingFor(waitForWork, "the restore of instance %s", i.Name)
+		case runsOnce(i):
+			return waitingFor(waitForWork, "instance %s to end", i.Name)
+		case i.Resize.Pending():
+			return waitingFor(waitForChange, "the resize of instance %s", i.Name)
+		case !steady(r, i):
+			return waitingFor(waitForChange, "instance %s, which is %s", i.Name, i.State)
+		}
+	}
+	return c.reader(r)
+}
+
+// steady reports whether an instance's node has carried out all commands, so that the store knows
+// which of its data exists.
+func steady(r store.Reader, i cluster.Instance) bool {
+	if i.State != cluster.Starting {
+		return state.Ended(i.State) || state.Runs(i) && !i.Resuming
+	}
+	for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
+		if !v.Made {
+			return false
+		}
+	}
+	return running(i) && i.Bound && i.Restarts > 0 // it keeps crashing
+}
+
+// reader returns a task that is reading the cargo's data on the source.
+func (c cargo) reader(r store.Reader) obstacle {
+	for _, id := range append(c.ids(), idsOf(state.Volumes, c.disks)...) {
+		for s := range state.Snapshots.By(r, state.ByOriginal, id) {
+			if s.State == cluster.CopyRunning {
+				return waitingFor(waitForWork, "snapshot %s", s.Name)
+			}
+		}
+		for b := range state.Backups.By(r, state.ByOriginal, id) {
+			if b.State == cluster.CopyRunning {
+				return waitingFor(waitForWork, "backup %s", b.Name)
+			}
+		}
+	}
+	return c.restorer(r)
+}
+
+// restorer returns a restore from one of the cargo's snapshots.
+func (c cargo) restorer(r store.Reader) obstacle {
+	for _, s := range c.snapshots {
+		for restore := range state.Restores.By(r, state.BySource, s.ID) {
+			if restore.State != cluster.CopyFailed {
+				return waitingFor(waitForWork, "the restore of %s", restore.From)
+			}
+		}
+	}
+	return obstacle{}
+}
+
+// changedFrom returns an error with CauseChanged if the nodes' copy of an earlier cargo is no
+// longer the one to commit.
+func (c cargo) changedFrom(then cargo) error {
+	what := ""
+	switch {
+	case c.from != then.from:
+		what = "its node"
+	case !sameRows(c.instances, then.instances, essentialsOfInstance):
+		what = "one of its instances"
+	case !sameRows(c.volumes, then.volumes, essentialsOfVolume), !sameRows(c.disks, then.disks, essentialsOfVolume):
+		what = "one of its volumes"
+	case !sameRows(c.snapshots, then.snapshots, func(s cluster.Snapshot) any { return s.ID }):
+		what = "the list of its snapshots"
+	default:
+		return nil
+	}
+	return cluster.WithCause(fmt.Errorf("%s changed during the move; move it when nothing else changes it", what), cluster.CauseChanged)
+}
+
+func sameRows[T any](a, b []T, essentials func(T) any) bool {
+	return slices.EqualFunc(a, b, func(a, b T) bool { return reflect.DeepEqual(essentials(a), essentials(b)) })
+}
+
+func essentialsOfInstance(i cluster.Instance) any {
+	commanded := i.State == cluster.Stopping || i.State == cluster.Pending // an evacuation had already decided that
+	return []any{i.ID, i.Generation, i.Desired, running(i), commanded, i.Spec.Requirements.Size(), i.Root, i.Restoring}
+}
+
+func essentialsOfVolume(v cluster.Volume) any {
+	return []any{v.ID, v.State, v.Made, v.SizeMiB, v.Token, v.Revision, v.Restoring, v.Mounts()}
+}

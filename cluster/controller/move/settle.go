@@ -1,0 +1,222 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// This file has the steps that follow the store's decision about an attempt. They are repeated
+// until they succeed. If a node stays away, package collect finishes its part when it returns.
+
+const (
+	firstPause   = 50 * time.Millisecond // before a step is repeated
+	longestPause = 10 * time.Second
+	// installTries is how often a target may refuse MoveInstall before the move is rolled back.
+	installTries = 5
+	// patienceWithTarget bounds the steps that only clean the target up.
+	patienceWithTarget = 30 * time.Second
+)
+
+// undo records that an attempt will never be committed. refused says that another target may do.
+func (w worker) undo(ctx context.Context, m cluster.Move, failure error, refused bool) error {
+	_, err := w.change(ctx, m, func(tx store.Tx, m *cluster.Move) error {
+		m.Phase = cluster.MoveUndoing
+		if blame(m, failure); refused {
+			m.Refused = append(slices.Clone(m.Refused), m.To)
+		}
+		return stopDeparture(tx, *m)
+	})
+	return err
+}
+
+// Reasons to leave a source to the collector.
+var (
+	errAway      = errors.New("the source has stayed disconnected")
+	errDisplaced = errors.New("an instance has failed over, so the source must not resume it")
+)
+
+// insist repeats a step until it succeeds. It calls failed after each failure, and stops with its
+// error. It also stops with errOvertaken, errDisplaced, or the error of ctx.
+func (w worker) insist(ctx context.Context, m cluster.Move, node string, step task.Move, failed func(error) error) error {
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		was := connected(w.Store.Latest(), node)
+		if step.Step == task.MoveRelease && displaced(w.Store.Latest(), m) {
+			return errDisplaced
+		}
+		_, err := w.call(ctx, m, node, step, nil)
+		if err == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err := failed(err); err != nil {
+			return err
+		}
+		waiting, cancel := context.WithTimeout(ctx, w.scaled(pause))
+		w.await(waiting, 0, func(r store.Reader) bool {
+			_, err = current(r, m)
+			return err != nil || connected(r, node) != was
+		})
+		cancel()
+		if errors.Is(err, errOvertaken) {
+			return err
+		}
+	}
+}
+
+// displaced reports whether `restart: any-node` has taken an instance of the move off its source.
+func displaced(r store.Reader, m cluster.Move) bool {
+	return slices.ContainsFunc(m.Instances, func(id string) bool {
+		i, _ := state.PeekInstance(r, id)
+		return i.Spec.Restart == cluster.RestartAnyNode && i.Node != m.From
+	})
+}
+
+// tellSource repeats a step on the source. It returns errAway if the source stays disconnected.
+func (w worker) tellSource(ctx context.Context, m cluster.Move, step task.MoveStep) error {
+	seen := time.Now()
+	return w.insist(ctx, m, m.From, task.Move{Step: step}, func(err error) error {
+		switch view := w.Store.Latest(); {
+		case connected(view, m.From):
+			seen = time.Now()
+		case time.Since(seen) >= w.scaled(waitForNode), !state.Nodes.Has(view, m.From):
+			return errAway
+		}
+		if m.Phase == cluster.MoveUndoing { // its reason is the attempt's failure
+			w.Logger.Warn("cannot release the source of a move; retrying", slog.String("move", m.ID), slog.Any("error", err))
+			return nil
+		}
+		return w.explain(ctx, m, "the source has yet to erase its copy: "+err.Error())
+	})
+}
+
+// tellTarget makes a few attempts at a step that only frees space on the target.
+func (w worker) tellTarget(ctx context.Context, m cluster.Move, step task.MoveStep) {
+	ctx, cancel := context.WithTimeout(ctx, patienceWithTarget)
+	defer cancel()
+	for pause := firstPause; pause < longestPause && connected(w.Store.Latest(), m.To); pause *= 4 {
+		if _, err := w.call(ctx, m, m.To, task.Move{Step: step}, nil); err == nil || ctx.Err() != nil {
+			return
+		}
+		loop.Sleep(ctx, w.scaled(pause))
+	}
+}
+
+// conclude changes a move after tellSource has returned told. If the source was away, it must still
+// be: the collector looks at a node when it connects, and skips the attempts of unfinished moves.
+func (w worker) conclude(ctx context.Context, m cluster.Move, told error, change func(store.Tx, *cluster.Move) error) error {
+	_, err := w.change(ctx, m, func(tx store.Tx, m *cluster.Move) error {
+		if errors.Is(told, errAway) && connected(tx, m.From) {
+			return errOvertaken
+		}
+		return change(tx, m)
+	})
+	return err
+}
+
+// release resumes the source and cleans the target. The move then gets a new attempt, or ends.
+func (w worker) release(ctx context.Context, m cluster.Move) error {
+	told := w.tellSource(ctx, m, task.MoveRelease)
+	if told != nil && !errors.Is(told, errAway) && !errors.Is(told, errDisplaced) {
+		return told
+	}
+	w.tellTarget(ctx, m, task.MoveDiscard)
+	return w.conclude(ctx, m, told, func(tx store.Tx, m *cluster.Move) error {
+		if told != nil || !retries(*m) || slices.Contains(m.Refused, m.To) && !w.hasAlternative(tx, *m) {
+			return end(tx, m)
+		}
+		m.Phase, m.Attempt, m.Reason, m.Cause = cluster.MovePending, "", state.Clip("retrying after: "+m.Reason), ""
+		return nil
+	})
+}
+
+// hasAlternative reports whether a node is left that has not refused a move. If none is, the last
+// refusal explains the failure best.
+func (w worker) hasAlternative(r store.Reader, m cluster.Move) bool {
+	c, err := gather(r, m.Subject, m.ID)
+	if err == nil {
+		_, err = newTargets(r, w.Overcommit, c, m.ID).choose(m.Refused)
+	}
+	return err == nil
+}
+
+// install has the target put its copy in place, and then lets the reconciler start the instances.
+// It waits for a missing target until an operator marks it as lost, because the target may have
+// installed its copy.
+func (w worker) install(ctx context.Context, m cluster.Move) error {
+	step := task.Move{Step: task.MoveInstall, Tokens: map[string]uint64{}}
+	for _, id := range m.Volumes {
+		if v, err := state.Volumes.Get(w.Store.Latest(), id); err == nil && v.Made {
+			step.Tokens[id] = v.Token
+		}
+	}
+	refusals := 0
+	err := w.insist(ctx, m, m.To, step, func(err error) error {
+		reason := "the target has yet to install its copy: " + err.Error()
+		if view := w.Store.Latest(); !connected(view, m.To) {
+			reason += "; if it will not return, `ciao evacuate --lost " + nodeName(view, m.To) + "` gives the data back to the source"
+		}
+		if !task.IsInterrupted(err) {
+			refusals++
+		}
+		if refusals >= installTries {
+			if err := w.giveUpInstalling(ctx, m, err); err != nil {
+				return err
+			}
+		}
+		return w.explain(ctx, m, reason)
+	})
+	if err != nil && !errors.Is(err, errInstalled) {
+		return err
+	}
+	_, err = w.change(ctx, m, func(tx store.Tx, m *cluster.Move) error {
+		m.Installed, m.Reason = true, ""
+		return settleArrival(tx, *m, false)
+	})
+	return err
+}
+
+// errInstalled says that the target has installed its copy, although it refuses MoveInstall.
+var errInstalled = errors.New("the copy is installed")
+
+// giveUpInstalling rolls a move back if the source still has its copy, and the target confirms that
+// it has erased its own. It returns nil if nothing is decided.
+func (w worker) giveUpInstalling(ctx context.Context, m cluster.Move, failure error) error {
+	listed, err := w.call(ctx, m, m.From, task.Move{Step: task.MoveList}, nil)
+	switch sealed := slices.ContainsFunc(listed.Attempts, func(a task.Attempt) bool { return a.ID == m.Attempt }); {
+	case err == nil && !sealed && state.Restored(w.Store.Latest()): // the move was completed after the backup
+		return errInstalled
+	case err != nil || !sealed:
+		return nil
+	}
+	switch discarded, err := w.call(ctx, m, m.To, task.Move{Step: task.MoveDiscard}, nil); {
+	case err != nil:
+		return nil
+	case discarded.Installed:
+		return errInstalled
+	}
+	if _, err := w.change(ctx, m, func(tx store.Tx, m *cluster.Move) error { return rollBack(tx, m, failure) }); err != nil {
+		return err
+	}
+	return errOvertaken
+}
+
+// drop erases the source's copy, and ends the move. If the source is away, the target keeps its
+// record, from which the collector learns that the source's copy is obsolete.
+func (w worker) drop(ctx context.Context, m cluster.Move) error {
+	told := w.tellSource(ctx, m, task.MoveDrop)
+	switch {
+	case told == nil:
+		w.tellTarget(ctx, m, task.MoveForget)
+	case !errors.Is(told, errAway):
+		return told
+	}
+	return w.conclude(ctx, m, told, end)
+}

@@ -1,0 +1,272 @@
+package move
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// checkSource refuses a node that cannot send.
+func checkSource(r store.Reader, id string) error {
+	switch n, err := state.Nodes.Get(r, id); {
+	case err != nil || n.State == cluster.NodeMissing:
+		return state.Conflictf("the data is on node %s, which is not connected; try again when it is back", nodeName(r, id))
+	case !slices.Contains(n.Features, cluster.FeatureMoves):
+		return state.Conflictf("the data is on node %s, which does not support moves; upgrade ciao there", state.NodeName(n))
+	}
+	return nil
+}
+
+// targets judges nodes for one cargo, with the scheduler's filters.
+type targets struct {
+	r        store.Reader
+	cargo    cargo
+	source   cluster.Node
+	members  []cluster.Instance // whose requirements count
+	rules    placement.Move
+	needed   cluster.Resources
+	incoming map[string][]cluster.Instance // of other moves, by their target
+	promised map[string]int64              // MiB of those moves' volumes
+}
+
+func newTargets(r store.Reader, overcommit cluster.Overcommit, c cargo, move string) *targets {
+	t := &targets{r: r, cargo: c, incoming: map[string][]cluster.Instance{}, promised: map[string]int64{}}
+	t.source, _ = state.Nodes.Get(r, c.from)
+	t.members = slices.Concat(c.instances, c.unplaced, c.claimants)
+	t.rules = placement.Move{Overcommit: cmp.Or(overcommit, cluster.DefaultOvercommit()), Nodes: state.Nodes.All(r), Crowded: t.crowded}
+	for _, i := range t.members {
+		request := state.PlacementRequest(r, i, state.Company{})
+		request.Node, request.Resources = i.Spec.Requirements.Node, cluster.Resources{}
+		t.rules.Requests = append(t.rules.Requests, request)
+		if i.Node != "" || i.State == cluster.Pending {
+			t.needed = t.needed.Add(i.Resources())
+		}
+	}
+	for other := range state.UnfinishedMoves(r) {
+		if other.ID == move || other.Phase == cluster.MoveCommitted {
+			continue
+		}
+		for _, id := range other.Instances {
+			i, _ := state.PeekInstance(r, id)
+			t.incoming[other.To] = append(t.incoming[other.To], i)
+		}
+		for _, id := range other.Volumes {
+			v, _ := state.PeekVolume(r, other.Tenant, id)
+			t.promised[other.To] += v.SizeMiB
+		}
+	}
+	return t
+}
+
+func (t *targets) crowded(k int, node string) bool {
+	i := t.members[k]
+	return i.ID != "" && (state.Crowded(t.r, i, node) || slices.ContainsFunc(t.incoming[node], func(other cluster.Instance) bool {
+		return other.Tenant == i.Tenant && other.Spec.Requirements.Spread == i.Spec.Requirements.Spread
+	}))
+}
+
+// resolve returns the move's target if that suits, or else another one if the cluster may choose.
+func (t *targets) resolve(m cluster.Move) (string, error) {
+	if err := t.checkPins(m); err != nil {
+		return m.To, cluster.WithCause(err, cluster.CauseNoNode)
+	}
+	if m.To != "" && !slices.Contains(m.Refused, m.To) {
+		if err := t.check(m.To, true); err == nil || !m.Chosen {
+			return m.To, err
+		}
+	}
+	chosen, err := t.choose(m.Refused)
+	return cmp.Or(chosen, m.To), err
+}
+
+// checkPins refuses a cargo whose requirements name a node other than the target.
+func (t *targets) checkPins(m cluster.Move) error {
+	for _, i := range t.members {
+		needs, name := i.Spec.Requirements, i.Name
+		if i.ID != "" {
+			name = "instance " + name
+		}
+		if needs.Node == m.From || needs.Hostname != "" && strings.EqualFold(needs.Hostname, t.source.Hostname) {
+			return state.Conflictf("%s requires node %s; to move it, remove node and hostname from the requirements of its workload", name, state.NodeName(t.source))
+		}
+	}
+	return nil
+}
+
+// check refuses one node. Without room, it ignores what is free there: once the target has accepted
+// the cargo, its own reservation can make it full.
+func (t *targets) check(id string, room bool) error {
+	n, err := state.Nodes.Get(t.r, id)
+	name := state.NodeName(n)
+	switch {
+	case err != nil:
+		return state.NoSuch("node", id)
+	case id == t.cargo.from:
+		return state.Conflictf("%s is already on node %s; name another node", t.cargo.name, name)
+	case n.State == cluster.NodeMissing:
+		return state.Conflictf("node %s is not connected; try again when it is back, or name another node", name)
+	case n.Evacuated || n.State == cluster.NodeMaintenance:
+		return state.Conflictf("node %s is in maintenance; run `ciao restore %[1]s`, or name another node", name)
+	case !slices.Contains(n.Features, cluster.FeatureMoves):
+		return state.Conflictf("node %s does not support moves; upgrade ciao there, or name another node", name)
+	}
+	if why := t.unsuitable(n); why != "" {
+		return state.Conflictf("%s cannot go to node %s, which is %s; name another node, or omit --to", t.cargo.name, name, why)
+	}
+	if !room {
+		return nil
+	}
+	if lacks := t.lacking(n); lacks != "" {
+		return fmt.Errorf("%w: node %s has no room for %s: %s; free some there, or name another node", cluster.ErrNoCapacity, name, t.cargo.name, lacks)
+	}
+	return nil
+}
+
+// unsuitable says in a few words why a node could not take the cargo even if it were empty.
+func (t *targets) unsuitable(n cluster.Node) string {
+	inCeph := func(p cluster.Part) bool { return p.Storage == cluster.StorageCeph }
+	disk := func(v cluster.Volume) bool { return v.Content == cluster.ContentDisk }
+	switch {
+	case n.State == cluster.NodeMissing:
+		return "not connected"
+	case n.Evacuated || n.State == cluster.NodeMaintenance:
+		return "in maintenance"
+	case !slices.Contains(n.Roles, cluster.Compute):
+		return "without the compute role"
+	case !slices.Contains(n.Features, cluster.FeatureMoves):
+		return "with too old a version of ciao"
+	case n.Impaired:
+		return "impaired"
+	case !addressOf(n, t.source).IsValid():
+		return "without a known address"
+	case slices.ContainsFunc(t.cargo.volumes, disk) && !slices.Contains(n.Kinds, cluster.KindVM):
+		return "unable to run VMs"
+	case !n.Reaches(cluster.StorageCeph) && slices.ContainsFunc(t.cargo.snapshots, func(s cluster.Snapshot) bool { return slices.ContainsFunc(s.Parts, inCeph) }):
+		return "without access to the storage of its snapshots"
+	}
+	return t.rules.Obstacle(n)
+}
+
+// addressOf is the address at which the source reaches a node; invalid if none is known.
+func addressOf(n, source cluster.Node) netip.Addr {
+	for _, own := range source.Underlay {
+		if address := state.AddressFor(own, n.Underlay); address.IsValid() {
+			return address
+		}
+	}
+	for _, address := range slices.Concat(n.Underlay, n.Addresses) {
+		if !slices.Contains(source.Addresses, address) || slices.Equal(source.Addresses, n.Addresses) { // not that of Docker's bridge
+			return address
+		}
+	}
+	return netip.Addr{}
+}
+
+// taken is what a node's instances hold, with those that other moves bring.
+func (t *targets) taken(node string) (sum cluster.Resources) {
+	for i := range state.Instances.By(t.r, state.ByNode, node) {
+		if i.State != cluster.Failed {
+			sum = sum.Add(i.Resources())
+		}
+	}
+	for _, i := range t.incoming[node] {
+		sum = sum.Add(i.Resources())
+	}
+	return sum
+}
+
+// lacking says what a node has too little of. Only the node knows its free bytes, so it checks
+// those itself.
+func (t *targets) lacking(n cluster.Node) string {
+	free := t.rules.Overcommit.Of(n.Capacity).Sub(t.taken(n.ID)).Max(cluster.Resources{})
+	switch {
+	case t.needed.MemoryMiB > free.MemoryMiB:
+		return fmt.Sprintf("it needs %d MiB of memory, and %d MiB are free", t.needed.MemoryMiB, free.MemoryMiB)
+	case t.needed.CPU > free.CPU:
+		return fmt.Sprintf("it needs %s vCPUs, and %s are free", t.needed.CPU, free.CPU)
+	case t.needed.DiskMiB > free.DiskMiB:
+		return fmt.Sprintf("it needs %d MiB of disk, and %d MiB are free", t.needed.DiskMiB, free.DiskMiB)
+	case n.State == cluster.NodeFull && t.needed != cluster.Resources{}:
+		return cmp.Or(n.Reason, "the node is full")
+	}
+	return ""
+}
+
+// choose returns the best node that is not among the refused ones.
+func (t *targets) choose(refused []string) (string, error) {
+	const noRoom = "without enough room"
+	var chosen string
+	var best []float64
+	var reasons []string
+	counts := map[string]int{}
+	for n := range state.Nodes.All(t.r) {
+		if n.ID == t.cargo.from {
+			continue
+		}
+		why := t.unsuitable(n)
+		switch {
+		case why != "":
+		case slices.Contains(refused, n.ID):
+			why = "already tried"
+		case t.lacking(n) != "":
+			why = noRoom
+		default:
+			if rank := t.rank(n); chosen == "" || slices.Compare(rank, best) < 0 {
+				chosen, best = n.ID, rank
+			}
+			continue
+		}
+		if counts[why]++; counts[why] == 1 {
+			reasons = append(reasons, why)
+		}
+	}
+	if chosen != "" {
+		return chosen, nil
+	}
+	for k, why := range reasons {
+		reasons[k] = fmt.Sprintf("%d %s", counts[why], why)
+	}
+	class, why := cluster.ErrConflict, cmp.Or(strings.Join(reasons, ", "), "there is no other node")
+	if counts[noRoom] > 0 {
+		class = cluster.ErrNoCapacity
+	}
+	err := fmt.Errorf("%w: no node can take %s: %s; add a node, or make one suitable", class, t.cargo.name, why)
+	return "", state.Final(cluster.WithCause(err, cluster.CauseNoNode))
+}
+
+// rank orders suitable nodes, lowest first: by the instances of the cargo's services that they
+// have, and then by the share of their scarcest resource that would be in use.
+func (t *targets) rank(n cluster.Node) []float64 {
+	peers := 0
+	for _, other := range slices.AppendSeq(slices.Clone(t.incoming[n.ID]), state.Instances.By(t.r, state.ByNode, n.ID)) {
+		if other.Service != "" && slices.ContainsFunc(t.cargo.instances, func(i cluster.Instance) bool { return i.Service == other.Service }) {
+			peers++
+		}
+	}
+	limit, taken := t.rules.Overcommit.Of(n.Capacity), t.taken(n.ID).Add(t.needed)
+	taken.DiskMiB += t.promised[n.ID]
+	for _, v := range slices.AppendSeq(slices.Clone(t.cargo.volumes), state.Volumes.By(t.r, state.ByNode, n.ID)) {
+		taken.DiskMiB += v.SizeMiB
+	}
+	return []float64{float64(peers), max(share(taken.MemoryMiB, limit.MemoryMiB), share(taken.CPU, limit.CPU), share(taken.DiskMiB, limit.DiskMiB))}
+}
+
+func share[T ~int64](taken, limit T) float64 {
+	if limit <= 0 {
+		return 0
+	}
+	return float64(taken) / float64(limit)
+}
+
+// refuses reports whether the error of a target's first steps may not recur with another node.
+func refuses(err error) bool {
+	return cluster.CauseOf(err) == cluster.CauseNotLive || errors.Is(err, cluster.ErrNoCapacity)
+}
