@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/move"
+	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
 	"github.com/ciaocloud/ciao/cluster/controller/resize"
@@ -42,6 +43,7 @@ var loops = []loop.Func{
 	failover.Run,
 	deletion.Run,
 	move.Run,
+	evacuation.Run,
 	replacement.Run,
 	restore.Run,
 	resize.Run,

@@ -51,7 +51,7 @@ func (r Request) validate() error {
 // Begin records a move. It returns ErrNoCapacity if no node, or not the named one, has room, and
 // ErrConflict if something else prevents the move. If no node suits, the cause is CauseNoNode.
 func Begin(tx store.Tx, overcommit cluster.Overcommit, r Request) (cluster.Move, error) {
-	m, err := prepare(tx, overcommit, r)
+	m, err := Preview(tx, overcommit, r)
 	if err != nil {
 		return cluster.Move{}, err
 	}
@@ -61,11 +61,12 @@ func Begin(tx store.Tx, overcommit cluster.Overcommit, r Request) (cluster.Move,
 
 // Check returns the error that [Begin] would return.
 func Check(r store.Reader, overcommit cluster.Overcommit, request Request) error {
-	_, err := prepare(r, overcommit, request)
+	_, err := Preview(r, overcommit, request)
 	return err
 }
 
-func prepare(r store.Reader, overcommit cluster.Overcommit, request Request) (m cluster.Move, err error) {
+// Preview returns the move that [Begin] would record, without an id.
+func Preview(r store.Reader, overcommit cluster.Overcommit, request Request) (m cluster.Move, err error) {
 	if err := request.validate(); err != nil {
 		return m, err
 	}

@@ -1,0 +1,120 @@
+package evacuation
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+)
+
+var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
+
+func item(stage stage, name string, edits ...func(*cargo)) cargo {
+	c := cargo{stage: stage, ids: []string{name}, members: []cluster.Stay{{Name: name}}}
+	for _, edit := range edits {
+		edit(&c)
+	}
+	return c
+}
+
+func moving(phase cluster.MovePhase, byEvacuation bool) func(*cargo) {
+	return func(c *cargo) { c.move = &cluster.Move{ID: c.ids[0], Phase: phase, Evacuation: byEvacuation} }
+}
+
+func ended(phase cluster.MovePhase, cause cluster.Cause, ago time.Duration) func(*cargo) {
+	return func(c *cargo) {
+		c.failures = append(c.failures, cluster.Move{Phase: phase, Cause: cause, Finished: noon.Add(-ago)})
+	}
+}
+
+func failed(ago time.Duration) func(*cargo) {
+	return ended(cluster.MoveFailed, cluster.CauseInterrupted, ago)
+}
+
+func heldUp(overdueIn time.Duration) func(*cargo) {
+	return func(c *cargo) { c.turn = service.Turn{Obstacle: "unready", Overdue: noon.Add(overdueIn)} }
+}
+
+func of(original string) func(*cargo) { return func(c *cargo) { c.original = []string{original} } }
+
+func describe(d decision) string {
+	var words []string
+	for _, c := range d.begin {
+		words = append(words, "begin "+c.ids[0])
+	}
+	for _, id := range d.withdraw {
+		words = append(words, "withdraw "+id)
+	}
+	for _, id := range d.restart {
+		words = append(words, "restart "+id)
+	}
+	for _, stay := range d.staying {
+		words = append(words, fmt.Sprintf("%s stays %s", stay.Name, stay.Cause))
+	}
+	if !d.due.IsZero() {
+		words = append(words, "due in "+d.due.Sub(noon).String())
+	}
+	return strings.Join(append(words, fmt.Sprint(d.remaining.Items, " left")), ", ")
+}
+
+func TestPlan(t *testing.T) {
+	refused := func(c *cargo) { c.refusal = errors.New("no room") }
+	starting := func(c *cargo) { c.changing = noon.Add(-time.Minute) }
+	stuck := func(c *cargo) { c.changing = noon.Add(-time.Hour) }
+	inCeph := func(c *cargo) { c.restartable = true }
+	queued := func(c *cargo) { c.turn.Obstacle = "another moves first" }
+	notLive := ended(cluster.MoveFailed, cluster.CauseNotLive, time.Minute)
+	db := func(edits ...func(*cargo)) cargo { return item(instances, "db", edits...) }
+	data, old := item(volumes, "data"), item(snapshots, "old")
+
+	for name, test := range map[string]struct {
+		cargo   []cargo
+		others  []cluster.Move
+		unready bool
+		want    string
+	}{
+		"instances first":              {cargo: []cargo{db(), item(instances, "vm"), data, old}, want: "begin db, begin vm, 4 left"},
+		"volumes wait for their moves": {cargo: []cargo{db(moving(cluster.MoveCopying, true)), data}, want: "2 left"},
+		"then volumes":                 {cargo: []cargo{data, old}, want: "begin data, 2 left"},
+		"then snapshots":               {cargo: []cargo{old}, want: "begin old, 1 left"},
+		"the node is not connected":    {cargo: []cargo{db()}, unready: true, want: "1 left"},
+		"the source still has a copy":  {others: []cluster.Move{{Phase: cluster.MoveCommitted}}, want: "1 left"},
+
+		"a refusal holds up nothing else": {cargo: []cargo{db(refused), data}, want: "begin data, db stays unmovable, 1 left"},
+		"a refusal may pass":              {cargo: []cargo{db(refused, starting)}, want: "due in 4m0s, 1 left"},
+		"a refusal has not passed":        {cargo: []cargo{db(refused, stuck)}, want: "db stays unmovable, 0 left"},
+
+		"backoff":             {cargo: []cargo{db(failed(time.Minute))}, want: "db stays unmovable, due in 4m0s, 0 left"},
+		"retry":               {cargo: []cargo{db(failed(firstBackoff))}, want: "begin db, 1 left"},
+		"the backoff doubles": {cargo: []cargo{db(failed(time.Hour), failed(time.Minute))}, want: "db stays unmovable, due in 9m0s, 0 left"},
+		"up to a limit":       {cargo: []cargo{db(failed(0), failed(0), failed(0), failed(0), failed(0))}, want: "db stays unmovable, due in 1h0m0s, 0 left"},
+		"cancelled for good":  {cargo: []cargo{db(ended(cluster.MoveCancelled, "", 24*time.Hour))}, want: "db stays unmovable, 0 left"},
+
+		"not live, with a local disk": {cargo: []cargo{db(notLive)}, want: "db stays not-live, due in 4m0s, 0 left"},
+		"not live, in Ceph":           {cargo: []cargo{db(notLive, inCeph)}, want: "restart db, 1 left"},
+		"interrupted, in Ceph":        {cargo: []cargo{db(failed(0), inCeph)}, want: "db stays unmovable, due in 5m0s, 0 left"},
+
+		"another replica moves":         {cargo: []cargo{db(queued)}, want: "1 left"},
+		"a service holds up no volume":  {cargo: []cargo{db(heldUp(time.Minute)), data}, want: "begin data, due in 1m0s, 2 left"},
+		"a service is overdue":          {cargo: []cargo{db(heldUp(0))}, want: "db stays unmovable, 0 left"},
+		"the turn is lost":              {cargo: []cargo{db(heldUp(0), moving(cluster.MoveCopying, true))}, want: "withdraw db, 1 left"},
+		"the last pass is not undone":   {cargo: []cargo{db(heldUp(0), moving(cluster.MoveFinishing, true))}, want: "1 left"},
+		"an operator's move is not":     {cargo: []cargo{db(heldUp(0), moving(cluster.MoveCopying, false))}, want: "1 left"},
+		"a snapshot awaits its subject": {cargo: []cargo{db(queued), item(snapshots, "own", of("db")), old}, want: "begin old, 3 left"},
+		"a snapshot stays with it":      {cargo: []cargo{db(refused), item(snapshots, "own", of("db"))}, want: "db stays unmovable, own stays unmovable, 0 left"},
+	} {
+		s := situation{ready: !test.unready, cargo: test.cargo, moves: test.others, now: noon}
+		for _, c := range test.cargo {
+			if c.move != nil {
+				s.moves = append(s.moves, *c.move)
+			}
+		}
+		if got := describe(plan(s)); got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
