@@ -190,6 +190,8 @@ func (s *Server) nodeOf(n cluster.Node) api.Node {
 		MemoryMiB: n.Capacity.MemoryMiB, MemoryMiBLimit: n.Limit.MemoryMiB, MemoryMiBAllocated: n.Allocated.MemoryMiB,
 		DiskMiB: n.Capacity.DiskMiB, DiskMiBLimit: n.Limit.DiskMiB, DiskMiBAllocated: n.Allocated.DiskMiB, Load: load,
 		Evacuated: n.Evacuated, DiscardData: n.DiscardData, Instances: n.Instances, Running: n.Running, Underlay: list(n.Underlay), Version: n.Version, Staying: list(n.Staying), Seen: n.Seen,
+		WithData:   n.WithData,
+		Remaining:  n.Remaining,
 		Unrestored: n.Unrestored,
 		Restores:   n.Restores,
 		Attention:  concern,

@@ -1,9 +1,12 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -23,6 +26,10 @@ type evacuateNode struct {
 	Lost        bool `query:"lost" doc:"the node will not return: start its instances elsewhere without confirmation that they have stopped"`
 	DiscardData bool `query:"discard_data" doc:"also move instances with local data, and delete it: root disks of VMs, VOLUME directories of containers"`
 	Restore     bool `query:"restore" doc:"with lost: roll the node's data back to the latest backups, on other nodes"`
+
+	WithData  bool   `query:"with_data" doc:"also move local data to other nodes: disks, VOLUME directories, volumes and snapshots; a repeated request retries failed moves"`
+	Bandwidth int64  `query:"bandwidth" minimum:"0" doc:"with with_data: bytes per second of each move"`
+	MaxPause  string `query:"max_pause" maxLength:"32" doc:"with with_data: how long the last pass of a move may take, such as 1m; default 30s"`
 }
 
 func (s *Server) registerNodes(to audiences) {
@@ -67,7 +74,13 @@ func (s *Server) evacuateNode(ctx context.Context, in *evacuateNode) (node clust
 			return node, err
 		}
 	}
-	how := controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData, Restore: in.Restore}
+	how := controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData, Restore: in.Restore, WithData: in.WithData}
+	if how.Options.Bandwidth = in.Bandwidth; in.WithData {
+		c.options = strings.TrimSpace(c.options + " --with-data")
+	}
+	if err := how.Options.MaxPause.UnmarshalText([]byte(cmp.Or(in.MaxPause, "0s"))); err != nil {
+		return node, fmt.Errorf("%w: max_pause: %w", cluster.ErrInvalid, err)
+	}
 	if node, err = cases.Evacuate(ctx, in.Ref, how, in.match()...); err == nil {
 		c.destroyedInstances(hosted)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 )
 
@@ -30,7 +31,9 @@ func (s *Server) selfOf(node cluster.Node, data []string) api.Self {
 // leaveSelf takes a machine out of the cluster, a step at each call. The last one revokes the
 // certificate with which it calls, and has no content.
 func (s *Server) leaveSelf(w http.ResponseWriter, r *http.Request, node string) {
-	found, gone, err := s.config.Controller.Leave(r.Context(), node, r.URL.Query().Get("lost") == "true")
+	query := r.URL.Query()
+	how := controller.Departure{Lost: query.Get("lost") == "true", WithData: query.Get("with_data") == "true", Retry: query.Get("retry") == "true"}
+	found, gone, err := s.config.Controller.Leave(r.Context(), node, how)
 	switch {
 	case err != nil:
 		writeProblem(w, api.ProblemOf(err))

@@ -62,7 +62,7 @@ func (s *Server) machines(ctx context.Context) (m survey.Machines) {
 		m.Cluster.StoreUsed, m.Cluster.StoreQuota = s.config.StoreSize()
 	}
 	m.Node = func(n cluster.Node) *cluster.Concern {
-		if n.Evacuated && n.Instances > 0 {
+		if n.Evacuated && (n.Instances > 0 || n.WithData) {
 			counted, _ := s.config.Controller.Node(ctx, n.ID) // it may have been deleted since
 			n.Staying = counted.Staying
 		}

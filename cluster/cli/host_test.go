@@ -15,3 +15,7 @@ func TestCommandsOfThisMachineRefuseAnotherCluster(t *testing.T) {
 		refuses(t, 2, args, "only the machine that it runs on")
 	}
 }
+
+func TestLeaveWithDataRefusesForce(t *testing.T) {
+	refuses(t, 2, []string{"leave", "--with-data", "--force", "--root", t.TempDir()}, "use one of them")
+}

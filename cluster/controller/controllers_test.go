@@ -76,11 +76,11 @@ func TestControllerGoesWithItsNode(t *testing.T) {
 	}{
 		"delete": {remove: func(w *world, node string) error { return w.c.DeleteNode(w.ctx, node) }},
 		"leave": {connected: true, remove: func(w *world, node string) error {
-			_, _, err := w.c.Leave(w.ctx, node, false)
+			_, _, err := w.c.Leave(w.ctx, node, Departure{})
 			return err
 		}},
 		"leave by force": {remove: func(w *world, node string) error {
-			_, _, err := w.c.Leave(w.ctx, node, true)
+			_, _, err := w.c.Leave(w.ctx, node, Departure{Lost: true})
 			return err
 		}},
 		"replace": {remove: func(w *world, _ string) error {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -36,13 +38,36 @@ type Evacuation struct {
 	// Restore, with Lost, rolls the node's data back to the latest backups on other nodes.
 	// Node.Unrestored lists the data that has none.
 	Restore bool
+	// WithData moves local data to other nodes, with Options, until RestoreNode. It and DiscardData
+	// replace each other. A repeated request retries failed moves at once.
+	WithData bool
+	Options  cluster.MoveOptions
+}
+
+func (how Evacuation) validate() error {
+	var problem string
+	switch {
+	case how.Restore && !how.Lost:
+		problem = "--restore rolls the data of a lost node back to its backups, so it needs --lost"
+	case how.WithData && how.DiscardData:
+		problem = "--with-data keeps the data that --discard-data deletes; use one of them"
+	case how.WithData && how.Lost:
+		problem = "--with-data copies from a connected node, so it cannot be used with --lost; --restore uses the backups instead"
+	case !how.WithData && how.Options != cluster.MoveOptions{}:
+		problem = "--bandwidth and --max-pause apply to moves, so they need --with-data"
+	case how.Options.Bandwidth < 0 || how.Options.MaxPause < 0:
+		problem = "--bandwidth and --max-pause must not be negative"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: %s", cluster.ErrInvalid, problem)
 }
 
 // Evacuate is EvacuateNode with all options.
 func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, match ...Tag) (node cluster.Node, err error) {
 	lost := how.Lost
-	if how.Restore && !lost {
-		return node, fmt.Errorf("%w: --restore rolls the data of a lost node back to its backups, so it needs --lost", cluster.ErrInvalid)
+	if err := how.validate(); err != nil {
+		return node, err
 	}
 	node, err = c.changeNode(ctx, ref, match, func(tx store.Tx, n *cluster.Node) (event cluster.Event, err error) {
 		switch {
@@ -50,14 +75,24 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 			return event, fmt.Errorf("%w: it is connected; evacuate it without --lost, so that its instances are stopped there first", cluster.ErrConflict)
 		case !lost && n.State == cluster.NodeMissing:
 			return event, fmt.Errorf("%w: it is not connected, so its instances cannot be stopped; if it will not return, evacuate it with --lost", cluster.ErrConflict)
+		case how.WithData && !slices.Contains(n.Features, cluster.FeatureMoves):
+			return event, errCannotMove
 		case !lost:
 			if err := needSubstitute(tx, *n); err != nil {
 				return event, err
 			}
 		}
-		already := n.Evacuated && !n.Leaving && (n.DiscardData || !how.DiscardData)
+		already := n.Evacuated && !n.Leaving && (n.DiscardData || !how.DiscardData) && (n.WithData || !how.WithData)
 		n.Evacuated, n.Leaving, n.DiscardData = true, false, n.DiscardData || how.DiscardData
+		if how.WithData {
+			evacuation.Request(n, how.Options)
+			err = state.Nodes.Put(tx, *n) // also if no event is due
+		} else if n.WithData && (lost || how.DiscardData) {
+			err = errors.Join(evacuation.End(tx, n), state.Nodes.Put(tx, *n))
+		}
 		switch {
+		case err != nil:
+			return event, err
 		case lost && (occupied(tx, n.ID) || len(state.LocalVolumes(tx, n.ID)) > 0):
 			return nodeEvent(*n, cluster.Warning, "NodeEvacuated", "is marked as lost, with the data on it."), nil
 		case already:
@@ -66,13 +101,15 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 		event = nodeEvent(*n, cluster.Info, "NodeEvacuated", "is being evacuated.")
 		if n.DiscardData {
 			event = nodeEvent(*n, cluster.Warning, "NodeEvacuated", "is being evacuated, and the local data of its instances is discarded.")
+		} else if n.WithData {
+			event = nodeEvent(*n, cluster.Info, "NodeEvacuated", "is being evacuated with its data.")
 		}
 		// staying reads the node's row
 		if err := state.Nodes.Put(tx, *n); err != nil {
 			return event, err
 		}
-		if stay := c.staying(tx, *n); len(stay) > 0 {
-			event.Message += fmt.Sprintf(" %d of its instances cannot move and stay on it.", len(stay))
+		if stay, _ := c.staying(tx, *n); cluster.StayingInstances(stay) > 0 {
+			event.Message += fmt.Sprintf(" %d of its instances cannot move and stay on it.", cluster.StayingInstances(stay))
 		}
 		return event, nil
 	})
@@ -84,18 +121,21 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 	return node, err
 }
 
-// RestoreNode lets an evacuated node take instances again. Nothing moves back by itself.
+var errCannotMove = fmt.Errorf("%w: its launcher cannot move data; upgrade it, or leave out --with-data", cluster.ErrConflict)
+
+// RestoreNode lets an evacuated node take instances again, and cancels the uncommitted moves of its
+// evacuation. Nothing moves back by itself.
 func (c *Controller) RestoreNode(ctx context.Context, ref string, match ...Tag) (cluster.Node, error) {
-	return c.changeNode(ctx, ref, match, func(_ store.Tx, n *cluster.Node) (cluster.Event, error) { return restoreNode(n), nil })
+	return c.changeNode(ctx, ref, match, restoreNode)
 }
 
 // restoreNode ends an evacuation. The event is empty if there was none.
-func restoreNode(n *cluster.Node) cluster.Event {
+func restoreNode(tx store.Tx, n *cluster.Node) (cluster.Event, error) {
 	if !n.Evacuated {
-		return cluster.Event{}
+		return cluster.Event{}, nil
 	}
 	n.Evacuated, n.Leaving, n.DiscardData = false, false, false
-	return nodeEvent(*n, cluster.Info, "NodeRestored", "takes instances again.")
+	return nodeEvent(*n, cluster.Info, "NodeRestored", "takes instances again."), evacuation.End(tx, n)
 }
 
 // nodeEvent is an event whose message has the node as its subject.
@@ -171,10 +211,15 @@ func needSubstitute(r store.Reader, leaving cluster.Node) error {
 	return fmt.Errorf("%w: no other node is ready to take its instances; add or restore one first", cluster.ErrConflict)
 }
 
-// staying lists the instances that an evacuation leaves on a node, in order of ids.
-func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Stay) {
+// staying lists the instances that an evacuation leaves on a node, in order of ids, and then the
+// volumes and snapshots. It also returns what has yet to move with its data.
+func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Stay, remaining cluster.Remaining) {
+	var data evacuation.Status
+	if n.WithData { // not from r, because a transaction cannot read that many rows
+		data = evacuation.StatusOf(c.store.Latest(), c.overcommit, n)
+	}
 	for i := range state.Instances.By(r, state.ByNode, n.ID) {
-		if i.Desired == cluster.WantDeleted {
+		if i.Desired == cluster.WantDeleted || data.Instances[i.ID] || n.WithData && i.Retired {
 			continue
 		}
 		stay := state.StayOf(r, c.overcommit, i)
@@ -185,10 +230,13 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 		if s, err := state.Services.Get(r, i.Service); stay.Reason == "" && err == nil && i.Ready() && i.MovedByService() {
 			stay.Reason = s.Evacuation.Reason
 		}
-		if stay.Reason != "" {
+		if stay.Reason != "" && stay.Cause != cluster.CauseMoving {
 			list = append(list, stay)
 		}
 	}
-	sorting.Sort(list, func(a, b cluster.Stay) int { return strings.Compare(a.Instance, b.Instance) })
-	return list
+	list = append(list, data.Staying...)
+	sorting.Sort(list, func(a, b cluster.Stay) int {
+		return cmp.Or(strings.Compare(a.Noun, b.Noun), strings.Compare(a.Instance, b.Instance), strings.Compare(a.Name, b.Name))
+	})
+	return list, data.Remaining
 }

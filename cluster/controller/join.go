@@ -148,8 +148,8 @@ func enrol(tx store.Tx, id, name string) (again bool, err error) {
 	}
 	n, err := state.Nodes.Get(tx, id)
 	if n.Leaving { // an interrupted `ciao leave` is called off
-		event := restoreNode(&n)
-		if err := errors.Join(state.PutEvent(tx, event), state.Nodes.Put(tx, n)); err != nil {
+		event, err := restoreNode(tx, &n)
+		if err := errors.Join(err, state.PutEvent(tx, event), state.Nodes.Put(tx, n)); err != nil {
 			return false, err
 		}
 	}

@@ -1,26 +1,37 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
+// Departure has the options of Leave.
+type Departure struct {
+	Lost     bool // give up whatever the node still has
+	WithData bool // move the node's data to other nodes first
+	Retry    bool // with WithData: retry failed moves at once
+}
+
 // Leave removes a node at the request of its own machine, one step per call, until gone. While its
 // launcher is connected, its instances move to other nodes. Once that has ended, the node is
-// deleted and its certificates are revoked. lost gives up whatever the node still has.
+// deleted and its certificates are revoked.
 //
-// Without lost, the node is only evacuated if everything can move and no user data would be lost.
+// Without Lost, the node is only evacuated if everything can move and no user data would be lost.
 // Otherwise it stays as it was, and the error or Node.Staying says why.
 //
 // A controller is demoted once its node is empty. Its machine must keep it running while
 // [members.Membership] says so.
-func (c *Controller) Leave(ctx context.Context, id string, lost bool) (node cluster.Node, gone bool, err error) {
+func (c *Controller) Leave(ctx context.Context, id string, how Departure) (node cluster.Node, gone bool, err error) {
+	lost := how.Lost
 	node, err = c.Node(ctx, id)
 	if err == nil && (lost || node.State == cluster.NodeMissing) {
 		err = c.view(ctx, func(r store.Reader) error { return members.CheckRelease(r, id) })
@@ -32,6 +43,9 @@ func (c *Controller) Leave(ctx context.Context, id string, lost bool) (node clus
 		return node, false, err
 	case node.State != cluster.NodeMissing && lost:
 		return node, false, nil // its launcher is ending
+	case node.State != cluster.NodeMissing && how.WithData:
+		node, err = c.drainWithData(ctx, id, how.Retry)
+		return node, false, err
 	case node.State != cluster.NodeMissing:
 		node, err = c.drain(ctx, id)
 		return node, false, err
@@ -54,10 +68,17 @@ func (c *Controller) LocalData(ctx context.Context, id string) ([]string, error)
 	return read(ctx, c, func(r store.Reader) ([]string, error) { return localData(r, id), nil })
 }
 
+const unsettledData = "whatever the node keeps until `ciao store settle`"
+
 func localData(r store.Reader, id string) []string {
 	items := state.LocalData(r, id)
+	for m := range state.UnfinishedMoves(r) {
+		if m.From == id || m.To == id {
+			items = append(items, "the copy of "+m.Name+", whose move has not finished")
+		}
+	}
 	if state.Restored(r) {
-		items = append(items, "whatever the node keeps until `ciao store settle`")
+		items = append(items, unsettledData)
 	}
 	return items
 }
@@ -77,7 +98,8 @@ func (c *Controller) drain(ctx context.Context, id string) (cluster.Node, error)
 	var refusal error
 	var staying []cluster.Stay
 	node, err := c.changeNode(ctx, id, nil, func(tx store.Tx, n *cluster.Node) (cluster.Event, error) {
-		refusal, staying = cluster.WouldLose(localData(tx, id)), c.staying(tx, *n)
+		staying, _ = c.staying(tx, *n)
+		refusal = cluster.WouldLose(localData(tx, id))
 		if refusal == nil {
 			refusal = needSubstitute(tx, *n)
 		}
@@ -92,7 +114,7 @@ func (c *Controller) drain(ctx context.Context, id string) (cluster.Node, error)
 		}
 		switch {
 		case blocked && n.Leaving:
-			return restoreNode(n), nil
+			return restoreNode(tx, n)
 		case blocked || n.Evacuated:
 			return cluster.Event{}, nil
 		}
@@ -101,4 +123,61 @@ func (c *Controller) drain(ctx context.Context, id string) (cluster.Node, error)
 	})
 	node.Staying = staying
 	return node, errors.Join(err, refusal)
+}
+
+// drainWithData evacuates a connected node with its data, and then continues as drain. It does not
+// begin if anything is known to stay. What turns out to stay is an error only when the rest has
+// moved, so that one failure does not cancel the other moves.
+func (c *Controller) drainWithData(ctx context.Context, id string, retry bool) (cluster.Node, error) {
+	var refusal error
+	var moved bool
+	node, err := c.changeNode(ctx, id, nil, func(tx store.Tx, n *cluster.Node) (cluster.Event, error) {
+		next, begun := *n, n.WithData
+		if next.Evacuated, next.Leaving = true, n.Leaving || !n.Evacuated; retry || !begun {
+			evacuation.Request(&next, n.MoveOptions)
+		}
+		staying, remaining := c.staying(tx, next)
+		if refusal, moved = nil, false; !begun {
+			refusal = checkLeaveWithData(tx, *n)
+		}
+		if refusal == nil && len(staying) > 0 && (!begun || remaining.Items == 0) {
+			refusal = errStaying(staying)
+		}
+		switch refusal = cluster.Wrap(refusal, "node %q", state.NodeName(*n)); {
+		case refusal != nil && n.Leaving:
+			return restoreNode(tx, n)
+		case refusal != nil:
+			return cluster.Event{}, nil
+		}
+		*n, moved = next, remaining.Items == 0 && len(localData(tx, id)) == 0
+		switch {
+		case !begun:
+			return nodeEvent(*n, cluster.Info, "NodeEvacuated", "is being evacuated with its data, because it leaves the cluster."), nil
+		case retry:
+			return cluster.Event{}, state.Nodes.Put(tx, *n)
+		}
+		return cluster.Event{}, nil
+	})
+	if err == nil && moved {
+		return c.drain(ctx, id)
+	}
+	return node, errors.Join(err, refusal)
+}
+
+func checkLeaveWithData(r store.Reader, n cluster.Node) error {
+	switch {
+	case !slices.Contains(n.Features, cluster.FeatureMoves):
+		return errCannotMove
+	case state.Restored(r):
+		return cluster.WouldLose([]string{unsettledData})
+	}
+	return cmp.Or(needSubstitute(r, n), members.CheckRelease(r, n.ID))
+}
+
+func errStaying(staying []cluster.Stay) error {
+	first, more := staying[0], ""
+	if len(staying) > 1 {
+		more = fmt.Sprintf(" and %d more", len(staying)-1)
+	}
+	return fmt.Errorf("%w: %s %s%s cannot leave: %s", cluster.ErrConflict, cmp.Or(first.Noun, "instance"), first.Name, more, first.Reason)
 }

@@ -66,7 +66,7 @@ func TestLeaveRefusesToLoseData(t *testing.T) {
 				w.untilNode(w.fake.addNode(2), cluster.NodeReady)
 				refused := func() {
 					t.Helper()
-					_, gone, err := w.c.Leave(w.ctx, node, false)
+					_, gone, err := w.c.Leave(w.ctx, node, Departure{})
 					if gone || !errors.Is(err, cluster.ErrConflict) || !strings.HasSuffix(err.Error(), "would be lost: "+want) {
 						t.Errorf("gone: %v, %v", gone, err)
 					}
@@ -90,7 +90,7 @@ func TestLeaveIsUndone(t *testing.T) {
 		w.untilNode(node, cluster.NodeReady)
 		leave := func(refused, evacuated bool) {
 			t.Helper()
-			if n, _, err := w.c.Leave(w.ctx, node, false); (err != nil) != refused || n.Evacuated != evacuated {
+			if n, _, err := w.c.Leave(w.ctx, node, Departure{}); (err != nil) != refused || n.Evacuated != evacuated {
 				t.Fatalf("evacuated: %v, %v", n.Evacuated, err)
 			}
 		}
@@ -122,7 +122,7 @@ func TestLeaveWaitsForANodeThatSuits(t *testing.T) {
 		require.NoError(t, err)
 		w.untilState(cluster.Active, 1)
 		w.untilNode(w.fake.addNode(2), cluster.NodeReady)
-		if n, _, err := w.c.Leave(w.ctx, node, false); err != nil || n.Evacuated || len(n.Staying) != 1 {
+		if n, _, err := w.c.Leave(w.ctx, node, Departure{}); err != nil || n.Evacuated || len(n.Staying) != 1 {
 			t.Errorf("the node is %+v, %v", n, err)
 		}
 	})
@@ -134,7 +134,7 @@ func TestVolumesOfANodeThatLeftAreLost(t *testing.T) {
 			if err := w.c.DeleteNode(w.ctx, node); !errors.Is(err, cluster.ErrConflict) {
 				w.t.Errorf("deleting a node with a volume: %v", err)
 			}
-			_, _, err := w.c.Leave(w.ctx, node, true)
+			_, _, err := w.c.Leave(w.ctx, node, Departure{Lost: true})
 			require.NoError(w.t, err)
 		},
 		"under an earlier release": func(w *world, node string) {

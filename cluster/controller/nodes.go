@@ -87,7 +87,7 @@ func (c *Controller) counted(r store.Reader, node cluster.Node) cluster.Node {
 	}
 	node.Staying, node.Limit = nil, c.overcommit.Of(node.Capacity)
 	if node.Evacuated {
-		node.Staying = c.staying(r, node)
+		node.Staying, node.Remaining = c.staying(r, node)
 	}
 	if sample, _ := c.samples.node(node.ID); sample.Time.After(node.Seen) {
 		node.Seen = sample.Time
@@ -99,6 +99,7 @@ func (c *Controller) counted(r store.Reader, node cluster.Node) cluster.Node {
 func uncounted(node cluster.Node) cluster.Node {
 	node.Instances, node.Running, node.Allocated = 0, 0, cluster.Resources{}
 	node.Staying, node.Limit, node.Seen = nil, cluster.Resources{}, time.Time{}
+	node.Remaining = cluster.Remaining{}
 	return node
 }
 

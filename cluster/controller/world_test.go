@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/failover"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
@@ -105,6 +106,7 @@ func (w *world) lead() {
 		var loops sync.WaitGroup
 		loops.Go(func() { _ = replacement.Run(ctx, env) }) // it fails only if the store closes
 		loops.Go(func() { _ = failover.Run(ctx, env) })
+		loops.Go(func() { _ = evacuation.Run(ctx, env) })
 		if services {
 			loops.Go(func() { _ = service.Run(ctx, env) })
 		}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/worker"
@@ -35,6 +36,17 @@ const leaving = "leaving"
 // It may be repeated after whatever went wrong. On a machine that belongs to no cluster it removes
 // what is left.
 func (m Machine) Leave(ctx context.Context, force bool, save SaveBackup) (backup string, err error) {
+	return m.leave(ctx, force, save, nil)
+}
+
+// LeaveWithData is [Machine.Leave] without force that first moves the node's data to other nodes,
+// and reports the progress of that. What cannot move is an error, and the machine then stays.
+func (m Machine) LeaveWithData(ctx context.Context, save SaveBackup, report func(api.Node)) (backup string, err error) {
+	return m.leave(ctx, false, save, report)
+}
+
+// leave moves the node's data unless moving is nil.
+func (m Machine) leave(ctx context.Context, force bool, save SaveBackup, moving func(api.Node)) (backup string, err error) {
 	if os.Geteuid() != 0 {
 		return "", fmt.Errorf("%w: this command changes the machine's daemons and network: run it as root (`sudo ciao leave`)", cluster.ErrPermission)
 	}
@@ -61,7 +73,7 @@ func (m Machine) Leave(ctx context.Context, force bool, save SaveBackup) (backup
 	case last:
 		backup, err = m.endCluster(ctx, settings, save)
 	default:
-		err = m.handOver(ctx, settings)
+		err = m.handOver(ctx, settings, moving)
 	}
 	if exists(m.state(leaving)) && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrPermission)) {
 		err = nil // an interrupted attempt has heard that nothing is in the way
@@ -108,8 +120,9 @@ func (m Machine) removeLeftovers(force bool) error {
 }
 
 // handOver moves this node's instances to other nodes, unless user data would be lost. The
-// controller knows that data by name; where it cannot tell, the machine's own files do.
-func (m Machine) handOver(ctx context.Context, settings config.Cluster) error {
+// controller knows that data by name; where it cannot tell, the machine's own files do. Unless
+// moving is nil, the data moves first.
+func (m Machine) handOver(ctx context.Context, settings config.Cluster, moving func(api.Node)) error {
 	if !m.Joined() {
 		return refuseLocalData(settings, nil)
 	}
@@ -123,10 +136,16 @@ func (m Machine) handOver(ctx context.Context, settings config.Cluster) error {
 		}
 		err = refuseLocalData(settings, err)
 	}
-	if err != nil {
-		return err
+	if err == nil && moving != nil {
+		err = m.member().moveData(ctx, moving)
 	}
-	if err := m.member().HandOver(ctx, false); err != nil {
+	if err == nil {
+		err = m.member().HandOver(ctx, false)
+	}
+	if errors.Is(err, cluster.ErrConflict) && moving == nil && len(self.LocalData) > 0 {
+		return fmt.Errorf("%w; `ciao leave --with-data` moves it to other nodes", err)
+	}
+	if err != nil {
 		return err
 	}
 	// A node that is not connected, as during a change of the leader, is deleted before its member.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 	"strconv"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Deadlines, which the cluster's time scale multiplies.
@@ -104,6 +106,35 @@ func (m Member) HandOver(ctx context.Context, patient bool) error {
 		}
 		return false, fmt.Errorf("%w: %d instances are still on the node; see `ciao list events`, and repeat the command to continue", cluster.ErrTimeout, node.Instances)
 	})
+}
+
+// dataPoll is the pause between two questions about a node's moves.
+const dataPoll = 250 * time.Millisecond
+
+// moveData evacuates the member's node with its data, and returns when no instance and no data is
+// left on it. It waits as long as that makes progress, which it reports.
+func (m Member) moveData(ctx context.Context, report func(api.Node)) error {
+	query, last := "?with_data=true&retry=true", api.Node{}
+	for {
+		var advanced bool
+		err := m.poll(ctx, http.MethodDelete, query, emptyLimit, func(now api.Self, gone bool, err error) (bool, error) {
+			switch {
+			case last.ID != "" && unserved(err): // a controller restarts, or the leader changes
+				return false, err
+			case gone || err != nil || now.Instances == 0 && now.Remaining.Items == 0 && len(now.Staying) == 0:
+				return true, err
+			}
+			advanced = last.ID == "" || now.Instances != last.Instances || !reflect.DeepEqual(now.Remaining, last.Remaining)
+			last = now.Node
+			report(last)
+			_ = wait.Sleep(ctx, scaled(dataPoll)) // the next request fails
+			return advanced, fmt.Errorf("%w: the node is not empty yet; see `ciao list moves`, and repeat the command to continue", cluster.ErrTimeout)
+		})
+		if !advanced || ctx.Err() != nil {
+			return err
+		}
+		query = "?with_data=true"
+	}
 }
 
 // Forget has the cluster forget the member's node, whose launcher has ended, and revoke its

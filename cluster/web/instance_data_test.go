@@ -91,7 +91,7 @@ func TestEvacuationSaysWhatIsLost(t *testing.T) {
 	c.AddNode()
 	operator := c.AsOperator()
 	operator.Post("/nodes/"+job.Node, "do", "evacuate").Expect(t, http.StatusOK, "Their logs")
-	operator.Post("/nodes/"+job.Node, "do", "evacuate", "confirmed", "yes").Expect(t, http.StatusOK, "which is stored on this node and cannot move")
+	operator.Post("/nodes/"+job.Node, "do", "evacuate", "confirmed", "yes").Expect(t, http.StatusOK, "which is stored on this node")
 	question := operator.Post("/nodes/"+job.Node, "do", "discard")
 	expectIn(t, question, "lost", "blue/db", "blue/box")
 	expectIn(t, question, "kept", "blue/box", "blue/db")

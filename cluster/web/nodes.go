@@ -47,11 +47,15 @@ func (n nodeRow) Missing() bool { return n.State == cluster.NodeMissing }
 // Status explains a state other than ready. Only that of a missing node has a time, so heartbeats
 // do not change a page.
 func (n nodeRow) Status() string {
-	switch {
+	switch staying := cluster.StayingInstances(n.Staying); {
 	case n.Missing():
 		return "last seen " + ago(n.Seen)
-	case n.Evacuated && n.Instances > len(n.Staying):
-		return "evacuating: " + count(n.Instances-len(n.Staying), "instance") + " still to move"
+	case n.Remaining.Items > 0:
+		return "evacuating: " + nouns.Emptying(n.Node)
+	case n.Evacuated && n.Instances > staying:
+		return "evacuating: " + count(n.Instances-staying, "instance") + " still to move"
+	case len(n.Staying) > staying:
+		return "evacuated, except for data that cannot move"
 	case n.Evacuated && len(n.Staying) > 0:
 		return "evacuated, except for " + count(len(n.Staying), "instance") + " that cannot move"
 	case n.Evacuated:
@@ -138,12 +142,12 @@ func showNode(r *request) (page, error) {
 
 type stayRow struct{ Name, Text, Address string }
 
-// staying describes the instances that an evacuation leaves on a node.
+// staying describes what an evacuation leaves on a node.
 func (r *request) staying(stays []cluster.Stay) []stayRow {
 	names := r.names(mapped(stays, func(s cluster.Stay) string { return s.Tenant })...)
 	return mapped(stays, func(s cluster.Stay) stayRow {
 		tenant := named(s.Tenant, names)
-		return stayRow{Name: tenant + "/" + s.Name, Text: plainStay(s), Address: pathIn(tenant, "instances", s.Name)}
+		return stayRow{Name: tenant + "/" + s.Name, Text: plainStay(s), Address: pathIn(tenant, cmp.Or(s.Noun, "instance")+"s", s.Name)}
 	})
 }
 
@@ -158,7 +162,7 @@ func plainStay(s cluster.Stay) string {
 		if cluster.ValidID(s.Volume) {
 			volume = "an unnamed local volume"
 		}
-		return "it needs " + volume + ", which is stored on this node and cannot move"
+		return "it needs " + volume + ", which is stored on this node; `ciao evacuate --with-data` moves both"
 	case cluster.CauseNoNode:
 		return withNodeCounts(s.Reason)
 	}

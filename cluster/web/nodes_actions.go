@@ -45,6 +45,17 @@ var nodeActions = []nodeAction{
 		},
 	},
 	{
+		Name:     "move",
+		Button:   "Evacuate with data",
+		question: "Evacuate NODE with its data?",
+		done:     "NODE is being evacuated with its data.",
+		command:  []string{"evacuate", "--with-data"},
+		offered:  func(n api.Node) bool { return n.State != cluster.NodeMissing && (!n.WithData || len(n.Staying) > 0) },
+		do: func(ctx context.Context, c *client.Client, id string) error {
+			return errorOf(c.EvacuateNodeWithData(ctx, id, cluster.MoveOptions{}))
+		},
+	},
+	{
 		Name:      "discard",
 		Button:    "Discard local data",
 		Dangerous: true,

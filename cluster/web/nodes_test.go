@@ -21,6 +21,7 @@ func TestNodeActionsAskFirst(t *testing.T) {
 	}
 	for action, says := range map[string]string{
 		"evacuate": "outside volumes are deleted",
+		"move":     "VMs migrate live",
 		"discard":  "root disks of VMs",
 		"lost":     "may run twice",
 		"restore":  "No data is deleted",

@@ -31,7 +31,11 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 	case len(n.Staying) > 0:
 		first := n.Staying[0]
 		summary := instances(len(n.Staying)) + " cannot leave the evacuated node"
-		return about(cluster.Warning, cluster.CauseBlocked, summary, first.Name+": "+first.Reason, "Make room elsewhere, discard local data, or restore the node")
+		advice := "Make room elsewhere, move or discard local data, or restore the node"
+		if n.WithData {
+			summary, advice = "some data cannot leave the evacuated node", "Remove the cause and repeat the evacuation, or restore the node"
+		}
+		return about(cluster.Warning, cluster.CauseBlocked, summary, first.Name+": "+first.Reason, advice)
 	case n.Evacuated:
 		return nil
 	case n.Unreached != "":

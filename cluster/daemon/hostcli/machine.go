@@ -17,9 +17,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -141,13 +143,24 @@ func readToken(from io.Reader) (string, error) {
 // Leave is `ciao leave`.
 func (Commands) Leave() *cli.Command {
 	var machine install.Machine
-	var force bool
+	var force, withData bool
 	return &cli.Command{
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"}, rootFlag(&machine)},
-		Action: host.OnThisMachine(func(run *cli.Context) error {
-			deletions := machine.Deletions()
-			backup, err := machine.Leave(run.Context, force, saveBackup)
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "with-data", Destination: &withData, Usage: "first move local volumes, disks and snapshots to other nodes"},
+			&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"},
+			rootFlag(&machine),
+		},
+		Action: host.OnThisMachine(func(run *cli.Context) (err error) {
+			deletions, backup := machine.Deletions(), ""
+			switch {
+			case withData && force:
+				return terminal.Usage("--with-data keeps the data that --force deletes; use one of them")
+			case withData:
+				backup, err = machine.LeaveWithData(run.Context, saveBackup, reportMoves(run.App.ErrWriter))
+			default:
+				backup, err = machine.Leave(run.Context, force, saveBackup)
+			}
 			if err == nil && deletions > 0 {
 				fmt.Fprintf(run.App.ErrWriter, "The deleted data that this machine still had is purged (deletions: %d).\n", deletions)
 			}
@@ -160,6 +173,18 @@ func (Commands) Leave() *cli.Command {
 			}
 			return err
 		}, "context"),
+	}
+}
+
+// reportMoves prints a line when the unfinished moves change, and their progress every ten seconds.
+func reportMoves(w io.Writer) func(api.Node) {
+	var moving []string
+	var printed time.Time
+	return func(node api.Node) {
+		if !slices.Equal(moving, node.Remaining.Moving) || time.Since(printed) >= 10*time.Second {
+			moving, printed = node.Remaining.Moving, time.Now()
+			fmt.Fprintln(w, terminal.Printable(nouns.Emptying(node)))
+		}
 	}
 }
 
