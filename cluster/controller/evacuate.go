@@ -160,6 +160,11 @@ func (c *Controller) DeleteNode(ctx context.Context, ref string, match ...Tag) e
 		if err := cluster.WouldLose(state.LocalVolumes(tx, n.ID)); err != nil {
 			return fmt.Errorf("node %q: %w; `ciao evacuate --lost %s` marks it as lost", ref, err, ref)
 		}
+		for m := range state.UnfinishedMoves(tx) {
+			if m.To == n.ID && m.Phase == cluster.MoveCommitted { // it would wait for the node forever
+				return fmt.Errorf("node %q: %w: %s was moving to it; `ciao evacuate --lost %[1]s` ends that move", ref, cluster.ErrConflict, m.Name)
+			}
+		}
 		if err := members.Release(tx, n.ID); err != nil {
 			return err
 		}

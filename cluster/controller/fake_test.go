@@ -80,6 +80,8 @@ type fakeNode struct {
 	volumes    map[string]string // of running instances → instance
 	changes    map[string]payload.VolumeReport
 	kept       []string // volumes on its disk, by no order; deleting one takes it away
+	tokens     map[string]uint64
+	waiting    []string // instances whose own data a move has brought
 	snapshots  bool
 }
 
@@ -515,7 +517,7 @@ func (f *fakeCluster) inventory(node *fakeNode) {
 	body.Parts = max(1, (len(reports)+part-1)/part)
 	for body.Part = range body.Parts {
 		if body.Part == body.Parts-1 {
-			body.Volumes = slices.Clone(node.kept)
+			body.Volumes, body.Tokens, body.Waiting = slices.Clone(node.kept), node.tokens, node.waiting
 		}
 		body.Instances = reports[body.Part*part : min(len(reports), (body.Part+1)*part)]
 		f.tell(node.id, ssntp.Inventory, body)

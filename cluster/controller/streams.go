@@ -143,6 +143,9 @@ func needsActive(i cluster.Instance, rule string) error {
 	case cluster.Missing:
 		return nodeMissing(i)
 	}
+	if err := state.CheckArrived(i.Arriving, "instance "+i.Name); err != nil {
+		return err
+	}
 	return fmt.Errorf("%w: instance %s is %s, and %s; start it (`ciao start instance`) or wait for it (`ciao wait instance`)", cluster.ErrConflict, i.Name, i.State, rule)
 }
 
@@ -154,6 +157,9 @@ func nodeMissing(i cluster.Instance) error {
 func (c *Controller) open(ctx context.Context, instance cluster.Instance, open payload.OpenStream) (stream.Conn, error) {
 	if c.address == "" {
 		return nil, fmt.Errorf("%w: nodes cannot reach this controller: an operator must set controller.address in the cluster file", cluster.ErrUnavailable)
+	}
+	if err := state.CheckArrived(instance.Arriving, "instance "+instance.Name); err != nil {
+		return nil, err
 	}
 	o, err := c.streams.offer(instance.Node, allowanceOf(instance.Tenant, open))
 	if err != nil {

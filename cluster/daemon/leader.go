@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/move"
+	"github.com/ciaocloud/ciao/cluster/controller/move/collect"
 	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
@@ -38,6 +39,7 @@ import (
 // loops are the control loops that the leader runs beside the reconciler.
 var loops = []loop.Func{
 	backup.Run,
+	collect.Run,
 	job.Run,
 	lead.Run,
 	failover.Run,

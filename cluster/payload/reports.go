@@ -83,6 +83,9 @@ type Inventory struct {
 	HasSnapshots bool `cbor:"111,keyasint,omitempty"`
 	// the tokens of those Volumes that a move has brought, by id
 	Tokens map[string]uint64 `cbor:"112,keyasint,omitempty"`
+	// ids of instances that have data on the node, but have yet to be created there; each part has
+	// some of them
+	Waiting []string `cbor:"113,keyasint,omitempty"`
 }
 
 // InstanceReport is the state of one instance, in the body of InstanceState (agent, netagent →

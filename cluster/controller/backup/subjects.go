@@ -36,11 +36,13 @@ func inventoryOf(r store.Reader, tenant string) inventory {
 
 func emptyInventory(r store.Reader) inventory {
 	all := inventory{instances: map[string]cluster.Instance{}, nodes: slices.Collect(state.Nodes.All(r))}
-	all.describe = func(s cluster.Subject) (subject.Live, error) {
+	all.describe = func(s cluster.Subject) (live subject.Live, err error) {
 		if s.Instance == nil {
-			return subject.OfVolume(r, s.Volumes[0])
+			live, err = subject.OfVolume(r, s.Volumes[0])
+		} else {
+			live, err = subject.OfInstance(r, *s.Instance, func(v cluster.Volume) bool { return has(s.Volumes, v.ID) })
 		}
-		return subject.OfInstance(r, *s.Instance, func(v cluster.Volume) bool { return has(s.Volumes, v.ID) })
+		return live, cmp.Or(err, subject.CheckArrived(r, live.Capture))
 	}
 	return all
 }

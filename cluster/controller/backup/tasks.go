@@ -87,9 +87,10 @@ func (r *runner) backUp(ctx context.Context, id string) error {
 	if repository.ReadOnly {
 		failure = errors.New("the repository is read-only")
 	}
+	capture := subject.Replaced(view, cluster.Snapshot{Subject: b.Subject, Parts: b.Parts}).Capture
 	if failure == nil {
 		request := &task.Backup{
-			Capture:  subject.Replaced(view, cluster.Snapshot{Subject: b.Subject, Parts: b.Parts}).Capture,
+			Capture:  capture,
 			Manifest: task.Manifest{Version: task.ManifestVersion, ID: b.ID, Name: b.Name, Subject: b.Subject, Scheduled: b.Scheduled, Claimed: repository.Claimed},
 		}
 		result, failure = r.call(ctx, repository, loop.Call{
@@ -104,11 +105,20 @@ func (r *runner) backUp(ctx context.Context, id string) error {
 			},
 		}, &request.Repository)
 	}
+	moved := cmp.Or(failure, checkResult(b, result)) != nil && subject.Disturbed(r.env.Store.Latest(), capture, b.Node, b.Created)
+	if moved {
+		loop.Sleep(ctx, recheck)
+	}
 	if ctx.Err() != nil {
 		return nil
 	}
 	_, err = r.env.Store.Update(ctx, func(tx store.Tx) error {
-		return change(tx, func(b *cluster.Backup) error { return record(tx, *b, repository.Run.Started, result, failure) })
+		return change(tx, func(b *cluster.Backup) error {
+			if moved { // the run backs the subject up again, on the node that has it then
+				return state.Backups.Remove(tx, *b)
+			}
+			return record(tx, *b, repository.Run.Started, result, failure)
+		})
 	})
 	return err
 }

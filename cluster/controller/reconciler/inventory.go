@@ -14,7 +14,9 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 	if body.Part == 0 {
 		r.nodeArrived(node, body.State, body.Node)
 	}
-	r.inspectVolumes(node, body.Volumes)
+	r.lookups.read(node, body)
+	r.inspectMoved(node, body)
+	r.inspectVolumes(node, body.Volumes, body.Tokens)
 	r.edits = append(r.edits, forgetEvicted(r.store.Latest(), node, body.Evicted)...)
 	if body.HasSnapshots { // snapshots can be the only sign that the store is wrong
 		r.edits = append(r.edits, edit{cost: 4, apply: func(tx store.Tx) (func(), error) { return nil, distrustStore(tx, node) }})
@@ -41,6 +43,7 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 	r.spoke(node, reports)
 	r.answers(node, reports)
 	r.missingFrom(node, reports, came)
+	r.edits = append(r.edits, r.lookups.answer(node)...)
 }
 
 // missingFrom handles instances that are recorded on a node but not in its inventory: they start
@@ -48,8 +51,14 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 func (r *Reconciler) missingFrom(node string, reports map[string]payload.InstanceReport, came time.Time) {
 	for i := range state.Instances.By(r.store.Latest(), state.ByNode, node) {
 		_, present := reports[i.ID]
-		if _, matters := absent(i); matters && !present {
-			r.report(node, payload.InstanceReport{Instance: i.ID, Generation: i.Generation, State: cluster.Gone}, came)
+		gone := payload.InstanceReport{Instance: i.ID, Generation: i.Generation, State: cluster.Gone}
+		switch _, matters := absent(i); {
+		case present || !matters:
+		case r.awaitsNodes(r.store.Latest(), i):
+			r.markAwaited(node, i.ID)
+			r.answered(node, gone, came)
+		default:
+			r.report(node, gone, came)
 		}
 		r.wake(i.ID)
 	}

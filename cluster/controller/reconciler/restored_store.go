@@ -24,6 +24,7 @@ type restoredNotes struct {
 	keepers map[string]bool
 	// the cluster was restored on new machines, so nothing is placed or adopted
 	relocated bool
+	lookups   lookups // they outlast the settling
 }
 
 func newRestoredNotes() restoredNotes {
@@ -33,6 +34,7 @@ func newRestoredNotes() restoredNotes {
 		absent:    map[string]bool{},
 		claimants: map[string]bool{},
 		keepers:   map[string]bool{},
+		lookups:   lookups{},
 	}
 }
 
@@ -96,10 +98,12 @@ const (
 
 // believe judges a node's claim to an instance while nothing is started again. A move makes a new
 // generation, but any node can claim a high number. So the claim counts only when the recorded node
-// reports that it does not have the instance. CNCIs are created again instead.
+// reports that it does not have the instance. CNCIs are created again instead. An instance with
+// data of its own may have moved with it, which hold looks into.
 func (r *Reconciler) believe(i cluster.Instance, node string, report payload.InstanceReport, now time.Time) belief {
+	hasData := i.Bound && i.Kind == cluster.KindVM || state.DataOutsideVolumes(i) != ""
 	switch {
-	case r.relocated || i.IsCNCI() || i.Desired != cluster.WantActive || report.State == cluster.Gone:
+	case r.relocated || i.IsCNCI() || hasData || i.Desired != cluster.WantActive || report.State == cluster.Gone:
 		return refuted
 	case i.Node == "" && i.State == cluster.Pending && report.Generation >= i.Generation:
 		return believed
@@ -165,9 +169,17 @@ func adopt(i cluster.Instance, node string, now time.Time) cluster.Instance {
 // maxHeld is how many unknown instances of one node are remembered and have an event each.
 const maxHeld = 256
 
-// hold has a node stop and keep an instance that a restored store does not know. CNCIs are deleted,
-// because they hold no data.
+// hold handles an instance that the store does not know on a node. The store follows it if it has
+// missed its move. Otherwise the node deletes it, or stops and keeps it while the store is a
+// restored one. CNCIs are always deleted, because they hold no data.
 func (r *Reconciler) hold(tx store.Tx, node string, report payload.InstanceReport) (func(), error) {
+	if i, err := state.Instances.Get(tx, report.Instance); err == nil && report.Generation > i.Generation && mayHaveMoved(tx, i, node) {
+		var stands bool
+		committed, err := r.inquire(tx, node, func(q *inquiry) (err error) { stands, err = q.report(i, report); return err })
+		if stands {
+			return committed, err
+		}
+	}
 	if report.Kind == cluster.KindCNCI || !state.Restored(tx) {
 		return func() { r.deleteOrphan(node, report) }, nil
 	}

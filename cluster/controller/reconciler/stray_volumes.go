@@ -22,14 +22,16 @@ const maxStrays = store.MaxOperations / 2
 // inspectVolumes tells a node to delete volumes that have no row. A row exists before any node
 // hears of the volume, and until its node has deleted it. So a volume without one was given up
 // while its node was away. A restored store is the exception: it does not know volumes younger than
-// its backup, which nodes keep until the store is settled. Superseded copies are strays, too.
-func (r *Reconciler) inspectVolumes(node string, ids []string) {
+// its backup, which nodes keep until the store is settled. Superseded copies are strays, too,
+// but never a copy with a higher token than the store's; see missed_moves.go.
+func (r *Reconciler) inspectVolumes(node string, ids []string, tokens map[string]uint64) {
 	var unknown []string
 	var rowless bool
 	for _, id := range ids {
 		switch v, err := state.Volumes.Get(r.store.Latest(), id); {
 		case err == nil && v.State == cluster.VolumeLost && v.Node == node:
 			r.recoverVolume(id)
+		case isNewer(r.store.Latest(), id, tokens[id]):
 		case isStray(r.store.Latest(), node, id) && len(unknown) < maxStrays:
 			unknown, rowless = append(unknown, id), rowless || err != nil
 		}
@@ -57,8 +59,11 @@ func (r *Reconciler) inspectVolumes(node string, ids []string) {
 
 // isStray reports whether a node should not have a volume: the volume has no row, or was restored
 // elsewhere while the node was lost. In the second case the node's copy may be newer, so only a
-// node with a trash deletes it.
+// node with a trash deletes it. Until a move has ended, both its nodes keep their copies.
 func isStray(r store.Reader, node, id string) bool {
+	if inTransit(r, id, node) {
+		return false
+	}
 	v, err := state.Volumes.Get(r, id)
 	if err != nil {
 		return cluster.ValidID(id)
@@ -130,7 +135,7 @@ func (r *Reconciler) deleteStrays(node string, ids []string) {
 
 // inspectAgain asks a node again soon for what it has.
 func (r *Reconciler) inspectAgain(node string) {
-	r.deadlines.set(subject{ofStrays, node}, time.Now().Add(r.timing.Answer))
+	r.deadlines.advance(subject{ofStrays, node}, time.Now().Add(r.timing.Answer))
 }
 
 // strayReport logs what became of a stray volume. If an unknown instance still has the volume, the

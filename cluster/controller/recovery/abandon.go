@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/move"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -60,6 +61,9 @@ type loss struct {
 }
 
 func (l *loss) abandon(ctx context.Context) error {
+	if err := move.RollBackLost(ctx, l.db, l.node); err != nil {
+		return err
+	}
 	volumes := func(r store.Reader) []string { return idsOf(state.Volumes, state.Volumes.By(r, state.ByNode, l.node)) }
 	lostVolumes := func(r store.Reader) []string { return dispensableLast(r, state.Volumes.By(r, state.ByNode, l.node)) }
 	instances := func(r store.Reader) []string {

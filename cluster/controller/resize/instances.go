@@ -32,8 +32,11 @@ func planInstance(i cluster.Instance) (step instanceStep, due bool) {
 	}
 	step.node = i.Node
 	leavesNode := i.State == cluster.Deleting || i.State == cluster.Pending && i.Node != ""
-	return step, !leavesNode
+	return step, !leavesNode && !arrives(i)
 }
+
+// arrives reports whether the target of a move has yet to take an instance over.
+func arrives(i cluster.Instance) bool { return i.Arriving != "" || i.Resuming }
 
 // current returns a step's instance, unless its state has changed since.
 func (s instanceStep) current(r store.Reader) (cluster.Instance, bool) {

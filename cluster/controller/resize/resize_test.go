@@ -155,3 +155,20 @@ func TestDiskGrowsWhenNothingElseWritesIt(t *testing.T) {
 		t.Errorf("its reason is still %q", v.Reason)
 	}
 }
+
+func TestNothingIsResizedBeforeItHasArrived(t *testing.T) {
+	w := newWorld(t, nil)
+	for _, arriving := range []string{"", "move"} {
+		i := cluster.Instance{ID: "i", Node: w.node, State: cluster.Stopped, Arriving: arriving, Resize: &cluster.Resize{}}
+		i.Resize.From.CPU, i.Resize.From.MemoryMiB = cluster.VCPU, 1
+		w.change(func(tx store.Tx) error { return state.Instances.Put(tx, i) })
+		local := cluster.Volume{Node: w.node, Made: true, Growing: true, State: cluster.VolumeAvailable, Arriving: arriving}
+		inCeph := cluster.Volume{Storage: cluster.StorageCeph, Made: true, Growing: true, State: cluster.VolumeAttached, Instance: i.ID}
+		_, instance := planInstance(i)
+		_, volume := planVolume(w.Store.Latest(), local)
+		_, disk := planVolume(w.Store.Latest(), inCeph)
+		if want := arriving == ""; instance != want || volume != want || disk != want {
+			t.Errorf("arriving %q: due are the instance: %t, the volume: %t, its disk in Ceph: %t", arriving, instance, volume, disk)
+		}
+	}
+}

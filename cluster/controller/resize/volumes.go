@@ -37,6 +37,8 @@ func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
 	step.instance, step.generation, step.node = i.ID, i.Generation, v.Node
 	mayRun := i.Node != "" && !state.Ended(i.State)
 	switch {
+	case v.Arriving != "", arrives(i):
+		return step, false
 	case mayRun && !v.Made: // its start command has the old size, and may still create the disk
 		return step, false
 	case mayRun:

@@ -36,3 +36,27 @@ func TestStagingCopiesGoWithTheirBackups(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestWhatAMoveLeavesOnANode(t *testing.T) {
+	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	defer db.Close()
+	onB := func(id string, condition cluster.State) cluster.Instance {
+		return cluster.Instance{ID: id, Tenant: "red", Node: "b", Bound: true, State: condition}
+	}
+	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+		return errors.Join(
+			state.Repositories.Put(tx, cluster.Repository{ID: "r", Tenant: "red"}),
+			state.Moves.Put(tx, cluster.Move{ID: "m", From: "a", To: "b", Phase: cluster.MoveCommitted, Instances: []string{"moving"}}),
+			state.Instances.Put(tx, onB("moving", cluster.Active)),
+			state.Instances.Put(tx, onB("stopped", cluster.Stopped)),
+			state.Instances.Put(tx, onB("running", cluster.Active)),
+			state.Volumes.Put(tx, cluster.Volume{ID: "here", Tenant: "red", Node: "a"}),
+			state.Volumes.Put(tx, cluster.Volume{ID: "moved", Tenant: "red", Node: "b"}))
+	})
+	require.NoError(t, err)
+	got := leftovers(db.Latest(), "a", task.Stock{Instances: []string{"moving", "stopped", "running"}, Staged: []string{"here", "moved", "running"}})
+	if !slices.Equal(got.Instances, []string{"running"}) || !slices.Equal(got.Staged, []string{"moved", "running"}) {
+		t.Errorf("the waiting data of %q and the staging copies of %q are erased", got.Instances, got.Staged)
+	}
+}

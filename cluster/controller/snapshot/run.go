@@ -22,6 +22,8 @@ const (
 	patience = 5 * time.Minute
 	// retryErase is the pause after a node has failed to erase a snapshot.
 	retryErase = 10 * time.Second
+	// retryMoved is the pause before a snapshot that a move has held up is tried again.
+	retryMoved = time.Second
 )
 
 type action int
@@ -37,6 +39,8 @@ const (
 // gone.
 func plan(s cluster.Snapshot, rollback cluster.Restore) action {
 	switch {
+	case s.Arriving != "": // a deletion would precede the installation
+		return rest
 	case s.State == cluster.CopyDeleting:
 		return erase
 	case s.State != cluster.CopyPending && s.State != cluster.CopyRunning:
@@ -117,7 +121,7 @@ func note(id string, next action) func(store.Tx, loop.Status) error {
 
 // take tells a node to take a snapshot, and records the outcome.
 func (l runner) take(ctx context.Context, id string) error {
-	view := l.env.Store.Latest()
+	planned, view := time.Now(), l.env.Store.Latest()
 	s, is := due(view, id, take)
 	if !is {
 		return nil
@@ -128,6 +132,9 @@ func (l runner) take(ctx context.Context, id string) error {
 			s.Node = live.Node
 			return state.Snapshots.Put(tx, s)
 		})
+	}
+	if failure == nil && s.Restore == "" && subject.CheckArrived(view, live.Capture) != nil {
+		return l.postpone(ctx, id)
 	}
 	var result task.Result
 	if failure == nil {
@@ -146,7 +153,22 @@ func (l runner) take(ctx context.Context, id string) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+	if subject.Disturbed(l.env.Store.Latest(), live.Capture, s.Node, planned) {
+		return l.postpone(ctx, id)
+	}
 	return l.change(ctx, id, take, func(tx store.Tx, s cluster.Snapshot) error { return fail(tx, s, failure) })
+}
+
+// postpone makes a snapshot wait for a move of its data.
+func (l runner) postpone(ctx context.Context, id string) error {
+	const reason = "its data is moving to another node"
+	defer loop.Sleep(ctx, retryMoved)
+	return l.change(ctx, id, take, func(tx store.Tx, s cluster.Snapshot) error {
+		if s.Reason == reason {
+			return nil
+		}
+		return note(id, take)(tx, loop.Status{State: cluster.CopyPending, Reason: reason})
+	})
 }
 
 // liveOf describes the data of a snapshot that is about to be taken, with its node.
@@ -227,8 +249,11 @@ func (l runner) erase(ctx context.Context, id string) error {
 			err = errors.New(noCephNode)
 		}
 	}
-	if err == nil || errors.Is(err, loop.ErrNodeLost) {
+	if node := s.Node; err == nil || errors.Is(err, loop.ErrNodeLost) {
 		return l.change(ctx, id, erase, func(tx store.Tx, s cluster.Snapshot) error {
+			if s.Node != node { // the store has followed its data
+				return nil
+			}
 			return errors.Join(state.Snapshots.Remove(tx, s), tell(tx, s, cluster.Info, "SnapshotDeleted", "was deleted."))
 		})
 	}

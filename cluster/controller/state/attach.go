@@ -30,6 +30,9 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	if err := problems.Err(); err != nil {
 		return err
 	}
+	if err := cmp.Or(CheckArrived(v.Arriving, "it"), CheckArrived(i.Arriving, "instance "+i.Name)); err != nil {
+		return err
+	}
 	unsuited, taken := checkContent(*v, i.Kind), checkJoin(tx, *v, i, place.Shared)
 	switch {
 	case i.Retired:

@@ -21,6 +21,9 @@ func BeginAsVolume(r store.Reader, volume *cluster.Volume, ref string) error {
 	if source.Restoring != "" {
 		return BeingRestored(r, source.Restoring, "volume", VolumeName(source))
 	}
+	if err := CheckArrived(source.Arriving, "volume "+VolumeName(source)); err != nil {
+		return err
+	}
 	if source.Growing {
 		return fmt.Errorf("volume %q: %w: it is growing; wait until that has finished", ref, cluster.ErrConflict)
 	}

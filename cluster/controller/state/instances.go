@@ -110,6 +110,7 @@ func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Tim
 func LeaveNode(i *cluster.Instance) {
 	i.Node, i.Bound, i.Underlay, i.Restarts = "", false, netip.Addr{}, 0
 	i.ImageVolumes, i.AgentLost = "", time.Time{}
+	i.Departing, i.Drained, i.Resuming, i.Arriving = false, false, false, ""
 }
 
 // Ended says that nothing of an instance in this state runs, nor will unless it is started.

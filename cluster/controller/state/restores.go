@@ -28,6 +28,9 @@ func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 		if v.Restoring != "" {
 			return r, BeingRestored(tx, v.Restoring, "volume", VolumeName(v))
 		}
+		if err := CheckArrived(v.Arriving, "volume "+VolumeName(v)); err != nil {
+			return r, err
+		}
 		v.Restoring = r.ID
 		if err := Volumes.Put(tx, v); err != nil {
 			return r, err
@@ -42,6 +45,9 @@ func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 	}
 	if i.Restoring != "" {
 		return r, BeingRestored(tx, i.Restoring, "instance", i.Name)
+	}
+	if err := CheckArrived(i.Arriving, "instance "+i.Name); err != nil {
+		return r, err
 	}
 	i.Restoring = r.ID
 	return r, errors.Join(Instances.Put(tx, i), Restores.Add(tx, r))

@@ -176,21 +176,6 @@ func CheckNode(r store.Reader, id string, feature cluster.Feature) error {
 	return state.Conflictf("node %s does not support %s; an operator must upgrade ciao there, and install the programs that its packages depend on", state.NodeName(n), feature)
 }
 
-// CheckNotMoved returns a check for a capture on a node. It fails once a VM with one of the volumes
-// has failed over, because only the VM's own node can pause it for a consistent copy.
-func CheckNotMoved(capture task.Capture, node string) func(store.Reader) error {
-	return func(r store.Reader) error {
-		for _, part := range capture.Volumes {
-			v, _ := state.Volumes.Get(r, part.Volume)
-			i, _ := state.PeekInstance(r, v.Instance)
-			if i.Spec.Restart == cluster.RestartAnyNode && i.Node != node && v.Restoring == "" && (i.Displaced || state.Runs(i)) {
-				return state.Conflictf("instance %s has moved to another node meanwhile; try again", i.Name)
-			}
-		}
-		return nil
-	}
-}
-
 // meets reports whether a node could run a workload if it had room.
 func meets(n cluster.Node, spec cluster.WorkloadSpec) bool {
 	needs := spec.Requirements

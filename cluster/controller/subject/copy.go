@@ -26,23 +26,24 @@ type Copy struct {
 	Taken   time.Time
 
 	state      cluster.CopyState
+	arriving   string // of a snapshot
 	repository string // of a backup
 	warning    string // why Newest chose it over a newer copy
 }
 
 // FromSnapshot returns a snapshot as a Copy.
 func FromSnapshot(s cluster.Snapshot) Copy {
-	return Copy{cluster.RestoreSource{Snapshot: s.ID}, s.Tenant, "snapshot " + s.Name, s.Node, s.Subject, s.Parts, s.Taken, s.State, "", ""}
+	return Copy{cluster.RestoreSource{Snapshot: s.ID}, s.Tenant, "snapshot " + s.Name, s.Node, s.Subject, s.Parts, s.Taken, s.State, s.Arriving, "", ""}
 }
 
 // FromBackup returns a backup as a Copy.
 func FromBackup(b cluster.Backup) Copy {
-	return Copy{cluster.RestoreSource{Backup: b.ID}, b.Tenant, "backup " + b.Name, "", b.Subject, b.Parts, b.Taken, b.State, b.Repository, ""}
+	return Copy{cluster.RestoreSource{Backup: b.ID}, b.Tenant, "backup " + b.Name, "", b.Subject, b.Parts, b.Taken, b.State, "", b.Repository, ""}
 }
 
 // FromDeletion returns a deletion as a Copy.
 func FromDeletion(d cluster.Deletion) Copy {
-	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + Title(d.Subject), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady, "", ""}
+	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + Title(d.Subject), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady, "", "", ""}
 	if d.Purging {
 		c.state = cluster.CopyDeleting
 	}
@@ -102,6 +103,9 @@ func CheckBackup(b cluster.Backup) error { return FromBackup(b).check() }
 func (c Copy) check() error {
 	if c.state != cluster.CopyReady {
 		return state.Conflictf("%s is %s; only a ready one can be restored", c.Title, c.state)
+	}
+	if err := state.CheckArrived(c.arriving, c.Title); err != nil {
+		return err
 	}
 	var problems cluster.Problems
 	problems.AddIf(len(c.Parts) > 2*cluster.MaxMountsPerInstance, "parts", "must be at most %d", 2*cluster.MaxMountsPerInstance)
