@@ -1,4 +1,4 @@
-// Package data tests snapshots, backups, undelete and resizing.
+// Package data tests snapshots, backups, undelete, resizing and moves.
 package data
 
 import (
