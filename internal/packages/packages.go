@@ -111,6 +111,7 @@ func all() []Need {
 		Need{Name: "xz", Why: "decompresses imported images", For: Machines, Optional: true}.names("xz-utils", "xz", "xz"),
 		Need{Name: "xorriso", Why: "reads seeds in tests", For: Tests}.names("xorriso", "xorriso", "libisoburn"),
 		Need{Name: "mkfs.xfs", Why: "creates a file system with reflinks in tests", For: Tests}.names("xfsprogs", "xfsprogs", "xfsprogs"),
+		Need{Name: "rsync", Why: "is the baseline of a benchmark of moves", For: Tests}.names("rsync", "rsync", "rsync"),
 		Need{Name: "gcc", Why: "links the race detector", For: Tests}.names("gcc", "gcc", "gcc"),
 		Need{Name: "stdlib.h", Why: "is needed to build the race detector", For: Tests, has: files("/usr/include/stdlib.h")}.names("libc6-dev", "glibc-devel", "glibc"),
 		Need{Name: "ssh", Why: "enters machines in tests", For: Tests}.names("openssh-client", "openssh-clients", "openssh"),

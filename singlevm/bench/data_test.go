@@ -26,8 +26,8 @@ const (
 	repeats = 7
 )
 
-// BenchmarkData measures deletions, snapshots, backups, restores and resizing, each beside its
-// baseline. BASELINE names another checkout, whose deletions and command are then measured too.
+// BenchmarkData measures deletions, snapshots, backups, restores, resizing and moves, each beside
+// its baseline. BASELINE names another checkout, whose deletions and command are then measured too.
 func BenchmarkData(b *testing.B) {
 	require.Command(b, "restic", "qemu-img")
 	if root := os.Getenv("BASELINE"); root != "" {
@@ -48,6 +48,8 @@ func BenchmarkData(b *testing.B) {
 		{"Disk", dataCluster.disk},
 		{"ResizeContainer", dataCluster.resizeContainer},
 		{"ResizeDisk", dataCluster.resizeDisk},
+		{"MoveContainer", dataCluster.moveContainer}, // the moves come last, because they add a node
+		{"MoveLive", dataCluster.moveLive},
 	} {
 		b.Run(part.name, func(b *testing.B) { part.measure(dataCluster{b, &machine{b, d.m.root}, d.tenant}) })
 	}
