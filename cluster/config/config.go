@@ -27,6 +27,7 @@ const (
 	SSNTPPort = 8888
 	APIPort   = 8889
 	StorePort = 8896 // between the members of the embedded store
+	MovePort  = 8897 // between the nodes of a move
 )
 
 // MaxFile bounds what is read of any file, in bytes.

@@ -34,6 +34,7 @@ func (c *Cluster) setDefaults() {
 	setDefault(&c.Controller.Queue, cluster.Duration(30*time.Second))
 	setDefault(&c.Controller.MaxImage, 64<<10)
 	setDefault(&c.Launcher.ImageCacheMiB, 20<<10)
+	setDefault(&c.Launcher.MovePort, MovePort)
 	setDefault(&c.Launcher.Directory, "/var/lib/ciao/launcher")
 	setDefault(&c.Launcher.Docker, "unix:///var/run/docker.sock")
 	setDefault(&c.Launcher.ReserveMemoryMiB, 512)

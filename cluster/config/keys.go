@@ -113,6 +113,10 @@ type Launcher struct {
 	GuestGrace cluster.Duration `yaml:"guest_grace"`
 	// most MiB of unused images that are kept
 	ImageCacheMiB int64 `yaml:"image_cache_mib"`
+	// TCP port on which the node receives moves
+	MovePort int `yaml:"move_port,omitempty"`
+	// MiB per second that each move from the node may send, unless it has its own limit; 0 is no limit
+	MoveBandwidthMiB int64 `yaml:"move_bandwidth_mib,omitempty"`
 	// address of /metrics over HTTP; empty disables it
 	Metrics string `yaml:"metrics,omitempty"`
 }

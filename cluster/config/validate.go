@@ -137,6 +137,8 @@ func (c *Cluster) validateAmounts(problems *cluster.Problems) {
 	keep := c.Controller.KeepsDeleted()
 	problems.AddIf(keep < 0 || keep > 365*24*time.Hour, "controller.keep_deleted", "must be from 0 to 8760h")
 	problems.AddIf(c.Launcher.ImageCacheMiB < 1, "launcher.image_cache_mib", "must be at least 1")
+	problems.AddIf(c.Launcher.MovePort < 1 || c.Launcher.MovePort > 65535, "launcher.move_port", "must be from 1 to 65535")
+	problems.AddIf(c.Launcher.MoveBandwidthMiB < 0 || c.Launcher.MoveBandwidthMiB > 1<<20, "launcher.move_bandwidth_mib", "must be from 0 (no limit) to %d", 1<<20)
 	problems.AddIf(c.Launcher.ReserveMemoryMiB < 0, "launcher.reserve_memory_mib", "must not be negative")
 	for path, value := range map[string]cluster.Duration{
 		"controller.cnci_idle":  c.Controller.CNCIIdle,
