@@ -42,6 +42,23 @@ func makeDirectory(parent int, name string) (directory *os.File, made bool, err 
 	return directory, true, err
 }
 
+// create makes an empty regular file, a named pipe, or a symbolic link to linkTarget. It opens the
+// last two with O_PATH.
+func create(directory int, name string, kind uint32, linkTarget string) (_ *os.File, err error) {
+	switch kind {
+	case unix.S_IFIFO:
+		err = unix.Mknodat(directory, name, unix.S_IFIFO|0o600, 0)
+	case unix.S_IFLNK:
+		err = unix.Symlinkat(linkTarget, directory, name)
+	default:
+		return openAt(directory, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return openAt(directory, name, unix.O_PATH|unix.O_NOFOLLOW)
+}
+
 func statAt(directory int, name string) (*unix.Stat_t, error) {
 	var info unix.Stat_t
 	return &info, unix.Fstatat(directory, name, &info, unix.AT_SYMLINK_NOFOLLOW)

@@ -3,61 +3,25 @@ package precopy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/ciaocloud/ciao/cluster"
 )
 
 // chunk is how much is copied between checks of the context and the free space.
 const chunk = 8 << 20
 
-// content copies a regular file to a new name. It uses a reflink if the file system supports that.
-// finish is called with both files still open.
-func (p *pass) content(handle, target int, name string, size int64, finish func(from, to int) error) error {
-	from, err := openAt(unix.AT_FDCWD, procPath(handle), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK)
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		if p.mode == Early {
-			return errChanged
-		}
-		return fmt.Errorf("%w: a program holds a lease on it; stop the instance for the copy", cluster.ErrConflict)
-	}
-	if err != nil {
-		return err
-	}
-	defer from.Close()
-	to, err := openAt(target, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
-	if err != nil {
-		return err
-	}
-	if size > 0 {
-		err = p.blocks(from, to, size)
-	}
-	if err == nil {
-		err = finish(fd(from), fd(to))
-	}
-	return errors.Join(err, to.Close())
-}
-
-func (p *pass) blocks(from, to *os.File, size int64) error {
-	// Writing through mmap changes the ctime only at the first write to a clean page. So dirty
-	// pages are written back after the ctime is read and before the data is copied. fdatasync would
-	// also flush the disk's cache.
-	if p.mode == Early {
-		if err := unix.SyncFileRange(fd(from), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
-			return err
-		}
-	}
-	if !p.cannotClone {
+// content copies the data of a regular file to an empty one. It uses a reflink if the file system
+// supports that.
+func (p *localPass) content(from, to *os.File, size int64) error {
+	if !p.copy.cannotClone {
 		err := unix.IoctlFileClone(fd(to), fd(from))
 		if err == nil {
 			p.options.Report(size)
 			return nil
 		}
-		p.cannotClone = errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EXDEV)
+		p.copy.cannotClone = errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EXDEV)
 	}
 	for at := int64(0); at < size; {
 		start, end, err := nextData(from, at)
@@ -88,7 +52,7 @@ func nextData(file *os.File, at int64) (start, end int64, err error) {
 	return start, end, err
 }
 
-func (p *pass) extent(from, to *os.File, start, end int64) error {
+func (p *localPass) extent(from, to *os.File, start, end int64) error {
 	for _, file := range []*os.File{from, to} {
 		if _, err := file.Seek(start, io.SeekStart); err != nil {
 			return err

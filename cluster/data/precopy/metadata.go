@@ -17,11 +17,6 @@ const (
 	maxAttribute = 64 << 10 // of a value, and of the list of names (xattr(7))
 )
 
-// version identifies the current state of a file.
-func version(info *unix.Stat_t) string {
-	return fmt.Sprintf("%x.%x.%x.%x", info.Dev, info.Ino, info.Ctim.Nano(), info.Size)
-}
-
 // stampOf returns the source version that a copy has recorded, or "" if there is none.
 func stampOf(path string) string {
 	var value [80]byte
@@ -34,49 +29,65 @@ func stampOf(path string) string {
 
 // stamp records the version of a copy. If it cannot, the next pass copies the file again.
 func stamp(file int, original *unix.Stat_t) {
-	if value := []byte(version(original)); unix.Fsetxattr(file, stampName, value, 0) == unix.EBADF { // O_PATH
+	if value := []byte(versionOf(original).String()); unix.Fsetxattr(file, stampName, value, 0) == unix.EBADF { // O_PATH
 		_ = unix.Setxattr(procPath(file), stampName, value, 0)
 	}
 }
 
-// metadata copies an open file's owner, attributes, mode and times to another, which is name in
-// target. It sets the owner first, because chown clears capabilities and the set-id bits.
-func (p *pass) metadata(from, to, target int, name string, info *unix.Stat_t) error {
-	err := unix.Fchownat(to, "", int(info.Uid), int(info.Gid), unix.AT_EMPTY_PATH)
-	if err == nil {
-		err = p.attributes(from, to)
-	}
-	if err == nil && kind(info) != unix.S_IFLNK {
-		err = unix.Fchmodat(target, name, info.Mode&0o7777, 0)
-	}
-	if err != nil {
-		return err
-	}
-	return unix.UtimesNanoAt(target, name, []unix.Timespec{info.Atim, info.Mtim}, unix.AT_SYMLINK_NOFOLLOW)
+// attributeBuffer has maxAttribute bytes.
+type attributeBuffer []byte
+
+// metadata is what a copy keeps of a file besides its content.
+type metadata struct {
+	info       *unix.Stat_t // owner, mode and times
+	attributes []string     // names of the extended attributes, which include ACLs
+	// value is called once for each attribute, in order. It returns ENODATA for a removed one.
+	value func(name string) ([]byte, error)
 }
 
-// attributes copies extended attributes, which include ACLs. It removes others, such as an ACL that
-// the copy has inherited. A procPath resolves to the file itself, even if that is a symbolic link.
-func (p *pass) attributes(from, to int) error {
-	wanted, err := p.list(from)
+// read returns the metadata of an open file. A procPath resolves to the file itself, even if that
+// is a symbolic link.
+func (b attributeBuffer) read(file int, info *unix.Stat_t) (metadata, error) {
+	names, err := b.list(file)
+	return metadata{info: info, attributes: names, value: func(name string) ([]byte, error) {
+		size, err := unix.Getxattr(procPath(file), name, b)
+		return b[:max(size, 0)], err
+	}}, err
+}
+
+// apply gives metadata to an open file, which is name in target. It sets the owner first, because
+// chown clears capabilities and the set-id bits.
+func (b attributeBuffer) apply(m metadata, to, target int, name string) error {
+	err := unix.Fchownat(to, "", int(m.info.Uid), int(m.info.Gid), unix.AT_EMPTY_PATH)
+	if err == nil {
+		err = b.applyAttributes(m, to)
+	}
+	if err == nil && kind(m.info) != unix.S_IFLNK {
+		err = unix.Fchmodat(target, name, m.info.Mode&0o7777, 0)
+	}
 	if err != nil {
 		return err
 	}
-	present, err := p.list(to)
+	return unix.UtimesNanoAt(target, name, []unix.Timespec{m.info.Atim, m.info.Mtim}, unix.AT_SYMLINK_NOFOLLOW)
+}
+
+// applyAttributes also removes other attributes, such as an ACL that the copy has inherited.
+func (b attributeBuffer) applyAttributes(m metadata, to int) error {
+	present, err := b.list(to)
 	if err != nil {
 		return err
 	}
 	for _, name := range present {
-		if name != selinuxLabel && !slices.Contains(wanted, name) {
+		if name != selinuxLabel && !slices.Contains(m.attributes, name) {
 			if err := unix.Removexattr(procPath(to), name); err != nil {
 				return fmt.Errorf("remove the attribute %.60q: %w", name, err)
 			}
 		}
 	}
-	for _, name := range wanted {
-		size, err := unix.Getxattr(procPath(from), name, p.buffer)
+	for _, name := range m.attributes {
+		value, err := m.value(name)
 		if err == nil {
-			err = unix.Setxattr(procPath(to), name, p.buffer[:size], 0)
+			err = unix.Setxattr(procPath(to), name, value, 0)
 		}
 		// ENODATA: it has just been removed, which the ctime shows
 		if err != nil && !errors.Is(err, unix.ENODATA) && (name != selinuxLabel || !errors.Is(err, unix.EOPNOTSUPP)) {
@@ -87,10 +98,10 @@ func (p *pass) attributes(from, to int) error {
 }
 
 // list returns the names of a file's attributes, without the stamp.
-func (p *pass) list(file int) ([]string, error) {
-	size, err := unix.Flistxattr(file, p.buffer[:1])               // the kernel allocates the whole buffer, and most files have none
+func (b attributeBuffer) list(file int) ([]string, error) {
+	size, err := unix.Flistxattr(file, b[:1])                      // the kernel allocates the whole buffer, and most files have none
 	if errors.Is(err, unix.ERANGE) || errors.Is(err, unix.EBADF) { // EBADF: O_PATH
-		size, err = unix.Listxattr(procPath(file), p.buffer)
+		size, err = unix.Listxattr(procPath(file), b)
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, nil
@@ -98,5 +109,9 @@ func (p *pass) list(file int) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(strings.Split(string(p.buffer[:size]), "\x00"), func(name string) bool { return name == "" || name == stampName }), nil
+	return splitAttributes(b[:size]), nil
+}
+
+func splitAttributes(list []byte) []string {
+	return slices.DeleteFunc(strings.Split(string(list), "\x00"), func(name string) bool { return name == "" || name == stampName })
 }

@@ -7,8 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,52 +17,87 @@ import (
 // maxDepth bounds the descriptors and the memory of a pass.
 const maxDepth = 1000
 
+var errTooDeep = fmt.Errorf("%w: directories are nested more than %d deep; remove or move them", cluster.ErrTooLarge, maxDepth)
+
 // errChanged means that the source has changed between two system calls.
 var errChanged = fmt.Errorf("%w: it changed during the pause, so something other than its instances, such as `ciao cp`, is writing to it; try again", cluster.ErrConflict)
 
-// pass is one walk over the source.
+// pass is one walk over the source. It decides what has changed; a replica does the copying.
 type pass struct {
-	*Copy
-	ctx    context.Context
-	mode   Mode
-	nonce  string
-	buffer []byte   // for extended attributes
-	names  []string // the path of the current entry; kept after an error
-	result Result
+	ctx     context.Context
+	mode    Mode
+	options Options
+	settle  time.Duration
+	buffer  attributeBuffer
+	names   []string // the path of the current entry; kept after an error
+	result  Result
+}
+
+// replica is the copy of one directory, on this node or another. Its own name is ".".
+type replica interface {
+	// has reports whether an entry is known to be a copy of this version.
+	has(name string, info *unix.Stat_t) bool
+	// prune forgets the directory's version, and removes the entries that the source no longer has.
+	// It runs before copying, to free space.
+	prune(source *os.File) error
+	remove(name string) error
+	// update copies a regular file, a symbolic link or a named pipe.
+	update(source int, name string, info *unix.Stat_t) error
+	// enter opens a subdirectory, which replaces any other entry of that name.
+	enter(name string) (child replica, made bool, err error)
+	// finish copies the directory's metadata, and records its version if that is trusted.
+	finish(source *os.File, info *unix.Stat_t, trusted bool) error
+	close()
+}
+
+func newPass(ctx context.Context, mode Mode, options Options, settle time.Duration) *pass {
+	return &pass{ctx: ctx, mode: mode, options: options, settle: settle, buffer: make(attributeBuffer, maxAttribute)}
 }
 
 func (p *pass) where() string { return path.Join(append([]string{"."}, p.names...)...) }
 
-// pathOf returns a path of the current directory's copy, for reading stamps. A path through /proc
-// works at any depth, but resolving it takes half the time of a pass over unchanged files.
-func (p *pass) pathOf(target *os.File) string {
-	if direct := p.target + "/" + strings.Join(p.names, "/"); len(direct) < 512 {
-		return direct
+func openSource(path string) (*os.File, error) {
+	source, err := openDirectory(unix.AT_FDCWD, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errGone
 	}
-	return procPath(fd(target))
+	return source, err
+}
+
+// walk updates the copy of a tree, which was opened at path.
+func (p *pass) walk(path string, source *os.File, target replica) error {
+	if err := p.directory(source, target); err != nil {
+		return fmt.Errorf("copy %.200q: %w", p.where(), err)
+	}
+	if p.mode == Early {
+		return nil
+	}
+	opened, err := source.Stat()
+	if err != nil {
+		return err
+	}
+	return CheckPresent(path, opened)
 }
 
 // directory updates a directory's copy.
-func (p *pass) directory(source, target *os.File) error {
+func (p *pass) directory(source *os.File, target replica) error {
 	before, err := statAt(fd(source), ".")
 	if err != nil {
 		return changed(err)
 	}
-	targetPath := p.pathOf(target)
 	// If the directory is unchanged, its copy has no extra entries. Its files may still differ.
-	known, settled := stampOf(targetPath+"/.") == version(before), p.isSettled(before)
+	known, settled := target.has(".", before), p.isSettled(before)
 	if !known {
-		_ = unix.Fremovexattr(fd(target), stampName) // it may have none
-		if err := prune(source, target); err != nil {
+		if err := target.prune(source); err != nil {
 			return err
 		}
 	}
 	touched, depth := false, len(p.names)
 	err = eachName(source, func(name string) error {
 		p.names = append(p.names[:depth], name)
-		wrote, err := p.entry(fd(source), fd(target), targetPath, name)
+		wrote, err := p.entry(fd(source), target, name)
 		if errors.Is(err, errChanged) && p.mode != Frozen {
-			wrote, err = true, remove(fd(target), name)
+			wrote, err = true, target.remove(name)
 		}
 		touched = touched || wrote
 		return err
@@ -82,28 +115,11 @@ func (p *pass) directory(source, target *os.File) error {
 	case known && !touched:
 		return nil
 	}
-	if err := p.metadata(fd(source), fd(target), fd(target), ".", before); err != nil {
-		return err
-	}
-	if p.mode == Early && settled {
-		stamp(fd(target), before) // any later change gives the source a different ctime
-	}
-	return nil
-}
-
-// prune removes the entries that the source no longer has. It runs before copying, to free space.
-func prune(source, target *os.File) error {
-	return eachName(target, func(name string) error {
-		_, err := statAt(fd(source), name)
-		if errors.Is(err, fs.ErrNotExist) {
-			return remove(fd(target), name)
-		}
-		return err
-	})
+	return target.finish(source, before, p.mode == Early && settled) // any later change gives the source a different ctime
 }
 
 // entry updates one name of a directory, and reports whether it has written to that directory.
-func (p *pass) entry(source, target int, targetPath, name string) (wrote bool, err error) {
+func (p *pass) entry(source int, target replica, name string) (wrote bool, err error) {
 	if p.ctx.Err() != nil {
 		return false, context.Cause(p.ctx)
 	}
@@ -121,35 +137,28 @@ func (p *pass) entry(source, target int, targetPath, name string) (wrote bool, e
 		if p.result.Skipped++; p.result.Example == "" {
 			p.result.Example = p.where()
 		}
-		return true, remove(target, name)
+		return true, target.remove(name)
 	}
-	if stampOf(targetPath+"/"+name) == version(info) {
+	if target.has(name, info) {
 		return false, nil
 	}
-	if err := remove(target, name); err != nil {
-		return true, err
-	}
-	if p.mode == Early && !p.isSettled(info) {
-		p.result.Deferred += fileWork + allocated(info)
-		return true, nil
-	}
-	return true, p.file(source, target, name, info)
+	return true, target.update(source, name, info)
 }
 
-func (p *pass) subdirectory(source, target int, name string) (wrote bool, err error) {
+func (p *pass) subdirectory(source int, target replica, name string) (wrote bool, err error) {
 	if len(p.names) > maxDepth {
-		return false, fmt.Errorf("%w: directories are nested more than %d deep; remove or move them", cluster.ErrTooLarge, maxDepth)
+		return false, errTooDeep
 	}
 	from, err := openDirectory(source, name)
 	if err != nil {
 		return false, changed(err)
 	}
 	defer from.Close()
-	to, made, err := makeDirectory(target, name)
+	to, made, err := target.enter(name)
 	if err != nil {
 		return true, err
 	}
-	defer to.Close()
+	defer to.close()
 	if made {
 		p.result.Copied += fileWork
 		if err := p.options.Room(0); err != nil {
@@ -159,80 +168,93 @@ func (p *pass) subdirectory(source, target int, name string) (wrote bool, err er
 	return made, p.directory(from, to)
 }
 
-// file copies a regular file, a symbolic link or a named pipe to a new name.
-func (p *pass) file(source, target int, name string, info *unix.Stat_t) error {
-	if err := p.options.Room(0); err != nil {
-		return err
+// postpone reports whether an early pass cannot trust a file's ctime yet, and counts the work that
+// this leaves for a later pass.
+func (p *pass) postpone(info *unix.Stat_t) bool {
+	if p.mode != Early || p.isSettled(info) {
+		return false
 	}
-	p.result.Copied += fileWork
-	// A copy without a stamp is valid only during this pass.
-	lasting := filepath.Join(p.target+linksSuffix, version(info))
-	passing := lasting + "-" + p.nonce
-	if info.Nlink > 1 {
-		for _, earlier := range []string{lasting, passing} {
-			if err := unix.Linkat(unix.AT_FDCWD, earlier, target, name, 0); !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
-	}
+	p.result.Deferred += fileWork + allocated(info)
+	return true
+}
+
+// original is an open file of the source.
+type original struct {
+	fd      int         // opened with O_PATH, unless it is a regular file
+	content *os.File    // of a regular file
+	info    unix.Stat_t // when it was opened
+}
+
+// open opens a listed entry, unless it has been replaced.
+func (p *pass) open(source int, name string, listed *unix.Stat_t) (*original, error) {
 	// The file may have been replaced by a device or a pipe, which O_PATH does not open.
 	handle, err := unix.Openat(source, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return changed(err)
+		return nil, changed(err)
+	}
+	o := &original{fd: handle}
+	err = unix.Fstat(handle, &o.info)
+	if err == nil && (kind(&o.info) != kind(listed) || p.mode != Live && o.info.Ino != listed.Ino) {
+		err = errChanged
+	}
+	if err == nil && kind(listed) != unix.S_IFREG {
+		return o, nil
 	}
 	defer unix.Close(handle)
-	var now unix.Stat_t
-	if err := unix.Fstat(handle, &now); err != nil {
-		return err
+	if err != nil {
+		return nil, err
 	}
-	if kind(&now) != kind(info) || p.mode != Live && now.Ino != info.Ino {
-		return errChanged
+	o.content, err = openAt(unix.AT_FDCWD, procPath(handle), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK)
+	switch {
+	case err == nil:
+		o.fd = fd(o.content)
+		return o, nil
+	case !errors.Is(err, unix.EWOULDBLOCK):
+		return nil, err
+	case p.mode == Early:
+		return nil, errChanged
 	}
-	link := passing
-	err = p.create(handle, target, name, &now, func(from, to int) error {
-		switch err := errors.Join(p.metadata(from, to, target, name, &now), unix.Fstat(from, &now)); {
-		case err != nil:
-			return err
-		case p.mode == Frozen && now.Ctim != info.Ctim:
-			return errChanged
-		case p.mode == Early && version(&now) == version(info):
-			stamp(to, info)
-			link = lasting
-		}
-		return nil
-	})
-	if err != nil || info.Nlink == 1 {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(link), 0o700); err != nil {
-		return err
-	}
-	return unix.Linkat(target, name, unix.AT_FDCWD, link, 0)
+	return nil, fmt.Errorf("%w: a program holds a lease on it; stop the instance for the copy", cluster.ErrConflict)
 }
 
-// create makes a copy without metadata, and passes descriptors of the original and the copy to
-// finish. Those of a link or a pipe are opened with O_PATH.
-func (p *pass) create(handle, target int, name string, info *unix.Stat_t, finish func(from, to int) error) (err error) {
-	switch kind(info) {
-	case unix.S_IFIFO:
-		err = unix.Mknodat(target, name, unix.S_IFIFO|0o600, 0)
-	case unix.S_IFLNK:
-		var size int
-		if size, err = unix.Readlinkat(handle, "", p.buffer); err == nil {
-			err = unix.Symlinkat(string(p.buffer[:size]), target, name)
-		}
-	default:
-		return p.content(handle, target, name, info.Size, finish)
+func (o *original) close() {
+	if o.content != nil {
+		o.content.Close()
+	} else {
+		unix.Close(o.fd)
 	}
-	if err != nil {
-		return err
+}
+
+// writeBack must come after a file's ctime is read and before its data is, if the copy is to be
+// trusted: writing through mmap changes the ctime only at the first write to a clean page.
+// fdatasync would also flush the disk's cache.
+func (o *original) writeBack() error {
+	if o.content == nil || o.info.Size == 0 {
+		return nil
 	}
-	to, err := openAt(target, name, unix.O_PATH|unix.O_NOFOLLOW)
-	if err != nil {
-		return err
+	return unix.SyncFileRange(o.fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+}
+
+// linkTarget returns the target of a symbolic link, and "" for other files.
+func (p *pass) linkTarget(o *original) (string, error) {
+	if kind(&o.info) != unix.S_IFLNK {
+		return "", nil
 	}
-	defer to.Close()
-	return finish(handle, fd(to))
+	size, err := unix.Readlinkat(o.fd, "", p.buffer)
+	return string(p.buffer[:max(size, 0)]), err
+}
+
+// verify follows the copying of a file. It reports whether an early pass has copied the listed
+// version.
+func (p *pass) verify(o *original, listed *unix.Stat_t) (trusted bool, err error) {
+	var now unix.Stat_t
+	if err := unix.Fstat(o.fd, &now); err != nil {
+		return false, err
+	}
+	if p.mode == Frozen && now.Ctim != listed.Ctim {
+		return false, errChanged
+	}
+	return p.mode == Early && versionOf(&now) == versionOf(listed), nil
 }
 
 // changed converts the errors for a removed or replaced entry to errChanged.
@@ -241,6 +263,17 @@ func changed(err error) error {
 		return errChanged
 	}
 	return err
+}
+
+// version identifies the state of a file: its device, inode, ctime and size.
+type version [4]int64
+
+func versionOf(info *unix.Stat_t) version {
+	return version{int64(info.Dev), int64(info.Ino), info.Ctim.Nano(), info.Size}
+}
+
+func (v version) String() string {
+	return fmt.Sprintf("%x.%x.%x.%x", uint64(v[0]), uint64(v[1]), v[2], v[3])
 }
 
 func kind(info *unix.Stat_t) uint32 { return info.Mode & unix.S_IFMT }

@@ -3,8 +3,9 @@
 //
 // The source belongs to a tenant, who may change it at any time. Every name is opened relative to
 // its directory's descriptor and no symbolic link is followed, so a pass cannot escape from the
-// source. Memory does not grow with the number of files: each copy records in an extended attribute
-// the identity and version of its source. Start reading at [Copy].
+// source. Memory does not grow with the number of files: a local copy records the version of each
+// original in an extended attribute, and a [Sender] keeps an index that spills to disk. Start
+// reading at [Copy], or at [Sender] for a copy to another node.
 package precopy
 
 import (
@@ -51,11 +52,21 @@ type Options struct {
 	Report func(bytes int64)
 }
 
+func (o Options) withDefaults() Options {
+	if o.Room == nil {
+		o.Room = func(int64) error { return nil }
+	}
+	if o.Report == nil {
+		o.Report = func(int64) {}
+	}
+	return o
+}
+
 // Result holds the statistics of a pass. Work is in bytes, with a fixed amount added for each file.
 type Result struct {
 	Bytes    int64  // sum of the sizes of all files
 	Copied   int64  // work that was done
-	Deferred int64  // work that an early pass skipped, because its files were changing
+	Deferred int64  // work that an early pass left for a later one, because its files were changing
 	Skipped  int    // number of sockets and devices
 	Example  string // path of one of those
 }
@@ -116,21 +127,12 @@ func Open(source, target string, options Options) (*Copy, error) {
 	if err := os.WriteFile(marker, nil, 0o600); err != nil {
 		return nil, err
 	}
-	if options.Room == nil {
-		options.Room = func(int64) error { return nil }
-	}
-	if options.Report == nil {
-		options.Report = func(int64) {}
-	}
-	return &Copy{source: source, target: target, options: options, settle: settle}, statefile.SyncDirectory(filepath.Dir(target))
+	return &Copy{source: source, target: target, options: options.withDefaults(), settle: settle}, statefile.SyncDirectory(filepath.Dir(target))
 }
 
 // Pass brings the copy up to date. After an error, the copy must be abandoned.
 func (c *Copy) Pass(ctx context.Context, mode Mode) (Result, error) {
-	source, err := openDirectory(unix.AT_FDCWD, c.source)
-	if errors.Is(err, fs.ErrNotExist) {
-		return Result{}, errGone
-	}
+	source, err := openSource(c.source)
 	if err != nil {
 		return Result{}, err
 	}
@@ -143,18 +145,14 @@ func (c *Copy) Pass(ctx context.Context, mode Mode) (Result, error) {
 		return Result{}, err
 	}
 	defer target.Close()
-	p := &pass{Copy: c, ctx: ctx, mode: mode, nonce: rand.Text(), buffer: make([]byte, maxAttribute)}
-	if err := p.directory(source, target); err != nil {
-		return Result{}, fmt.Errorf("copy %.200q: %w", p.where(), err)
+	p := &localPass{pass: newPass(ctx, mode, c.options, c.settle), copy: c, nonce: rand.Text()}
+	if err := p.walk(c.source, source, p.replica(target)); err != nil {
+		return Result{}, err
 	}
 	if mode == Early {
 		return p.result, c.sweepLinks()
 	}
-	opened, err := source.Stat()
-	if err != nil {
-		return Result{}, err
-	}
-	return p.result, CheckPresent(c.source, opened)
+	return p.result, nil
 }
 
 var errGone = fmt.Errorf("%w: the data was deleted or replaced during the copy", cluster.ErrConflict)
