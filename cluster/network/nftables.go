@@ -143,7 +143,7 @@ func (a allowed) add(port Port) {
 //
 // A node routes nothing. But if somebody loads br_netfilter, bridged frames also appear in forward,
 // until the settings of that module are made.
-func nodeTable(peers map[string]bool, control []netip.AddrPort, ingress bool) Table {
+func nodeTable(peers map[string]bool, control []netip.AddrPort, moves uint16, ingress bool) Table {
 	input := []Rule{
 		{"tunnel", fromPeer + ` accept`},
 		{Stranger, fmt.Sprintf(`udp dport %d counter drop`, VXLANPort)},
@@ -153,6 +153,11 @@ func nodeTable(peers map[string]bool, control []netip.AddrPort, ingress bool) Ta
 	}
 	for _, from := range control {
 		input = append(input, Rule{"control", fmt.Sprintf(`iifname "%s" ip saddr %s tcp sport %d accept`, Underlay, from.Addr(), from.Port())})
+	}
+	if moves != 0 { // connections to the node's port, and answers from that of another node
+		input = append(input,
+			Rule{"moves", fmt.Sprintf(`iifname "%s" tcp dport %d accept`, Underlay, moves)},
+			Rule{"moves", fmt.Sprintf(`iifname "%s" tcp sport %d tcp flags & (syn | ack) != syn accept`, Underlay, moves)})
 	}
 	if ingress {
 		input = append(input, servedRules()...)

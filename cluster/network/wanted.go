@@ -24,6 +24,8 @@ type Site struct {
 	// Control are the addresses that the launcher connects to from the node's namespace. Answers
 	// from others are dropped.
 	Control []netip.AddrPort
+	// MovePort is the TCP port on which all nodes receive moves in their namespaces; zero is none.
+	MovePort uint16
 	// Machine says that a node's address is the machine's own. Its tunnels then end in the
 	// machine's namespace, where TunnelTable guards them.
 	Machine bool
@@ -61,7 +63,7 @@ func NodeImage(site Site, wanted Node) (Image, error) {
 			Local: site.Underlay.Addr(), Port: VXLANPort}
 		image.Addresses[Address{EchoLink, netip.PrefixFrom(EchoAddress, 32)}] = true
 	}
-	image.addTable(nodeTable(peers, site.Control, wanted.Ingress && !site.Machine))
+	image.addTable(nodeTable(peers, site.Control, site.MovePort, wanted.Ingress && !site.Machine))
 	return image, nil
 }
 

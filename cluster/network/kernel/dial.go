@@ -24,6 +24,20 @@ func (n *Node) Dial(ctx context.Context, address string) (connection net.Conn, e
 	return netns.Dial(ctx, namespace, address)
 }
 
+// Listen listens in the node's namespace. Only NodeConfig.MovePort is reachable there.
+func (n *Node) Listen(ctx context.Context, protocol, address string) (listener net.Listener, err error) {
+	namespace, err := n.enter(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("listen on %s in node %s: %w", address, n.config.Node, err)
+	}
+	defer namespace.Close()
+	err = netns.Inside(namespace, func() error {
+		listener, err = new(net.ListenConfig).Listen(ctx, protocol, address)
+		return err
+	})
+	return listener, err
+}
+
 // SetControl replaces NodeConfig.Control, and applies it to the node's filter. If that fails, Run
 // repairs it.
 func (n *Node) SetControl(ctx context.Context, control []netip.AddrPort) error {

@@ -42,6 +42,8 @@ type NodeConfig struct {
 	// Control are the addresses that Dial can reach. The node drops what others on the underlay
 	// send to it.
 	Control []netip.AddrPort
+	// MovePort is the port for Listen. Dial also reaches it on other nodes.
+	MovePort uint16
 
 	// Remove does not release the lease, because the underlay and its DHCP server are removed as
 	// well
@@ -112,7 +114,8 @@ func (n *Node) start(ctx context.Context, wanted *network.Node) (facts network.N
 		return facts, nil, err
 	}
 	mtu = cmp.Or(n.config.MTU, mtu)
-	image, err := network.NodeImage(network.Site{Cluster: n.config.Cluster, Underlay: prefix, MTU: mtu, Control: n.config.Control, Machine: n.config.Machine}, *wanted)
+	site := network.Site{Cluster: n.config.Cluster, Underlay: prefix, MTU: mtu, Control: n.config.Control, MovePort: n.config.MovePort, Machine: n.config.Machine}
+	image, err := network.NodeImage(site, *wanted)
 	if err != nil {
 		return facts, nil, err
 	}
