@@ -40,13 +40,17 @@ func (w *Worker) waitingFor(instance string) string {
 	return filepath.Join(w.config.Volumes.AreaPath(waitingArea), instance)
 }
 
+func waitingPart(parent string, part cluster.Part) string {
+	return filepath.Join(parent, fmt.Sprintf("%.12x", sha256.Sum256([]byte(string(part.Role)+" "+part.Target))))
+}
+
 // await moves a restored part of an instance into the waiting area.
 func (w *Worker) await(instance string, part cluster.Part, directory string) error {
 	parent, err := w.areaOf(waitingArea, instance)
 	if err != nil {
 		return err
 	}
-	target := filepath.Join(parent, fmt.Sprintf("%.12x", sha256.Sum256([]byte(string(part.Role)+" "+part.Target))))
+	target := waitingPart(parent, part)
 	if err := errors.Join(os.MkdirAll(parent, 0o711), w.erase(target), statefile.WriteJSON(target+".json", part, true)); err != nil {
 		return err
 	}

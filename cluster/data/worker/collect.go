@@ -115,10 +115,11 @@ func Snapshots(volumes string) (ids []string) {
 	return ids
 }
 
-// RemoveCopies removes the staging copies, caches and unfinished restores from a directory of
-// volumes whose launcher has stopped permanently. Snapshots stay as long as the volumes do.
+// RemoveCopies removes the staging copies, caches, and unfinished restores and moves from a
+// directory of volumes whose launcher has stopped permanently. Snapshots stay as long as the
+// volumes do.
 func RemoveCopies(volumes string) (err error) {
-	for _, area := range []string{stagingArea, CacheArea, restoresArea, restoredArea, waitingArea} {
+	for _, area := range []string{stagingArea, CacheArea, restoresArea, restoredArea, waitingArea, MovesArea} {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(volumes, "."+area)))
 	}
 	return err

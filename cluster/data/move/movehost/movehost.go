@@ -1,0 +1,88 @@
+// Package movehost is the contract between the launcher, which owns a node's instances, and package
+// move, which takes them to another node. Start reading at [Host].
+package movehost
+
+import (
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/driver"
+)
+
+// Mover is the launcher's view of package move.
+type Mover interface {
+	// Recover passes the attempts of an earlier process to the host. The launcher calls it once,
+	// before it works on any instance. All sessions end with ctx.
+	Recover(ctx context.Context, host Host) error
+	// Run removes the leftovers of those attempts, and returns when that context and all sessions
+	// have ended.
+	Run()
+	// Step runs a step of an attempt.
+	Step(ctx context.Context, step task.Move, report task.Report) (task.Result, error)
+
+	// Token returns the token with which a move has brought a volume, or zero.
+	Token(volume string) uint64
+	// Brought reports whether a move has brought the own data that an instance has yet to adopt.
+	Brought(instance string) bool
+}
+
+// Host is the launcher's interface for moves.
+type Host interface {
+	// Name is "node" and the node's host name, for messages.
+	Name() string
+	// Driver returns the driver of a kind, or nil.
+	Driver(cluster.Kind) driver.Driver
+
+	// Freeze takes instances and volumes out of the launcher's control, after the operations in
+	// progress have ended. The launcher then records commands but does not carry them out, except
+	// for a Delete, and it ignores exits. It calls cancel if a command waits. Freeze fails if an
+	// instance is not in the described state, or if another running one uses a volume.
+	Freeze(ctx context.Context, instances []task.MovingInstance, volumes []string, cancel context.CancelCauseFunc) (Departure, error)
+	// Frozen repeats an earlier process's Freeze. Call it only from [Mover.Recover].
+	Frozen(instances, volumes []string, sealed bool) Departure
+
+	// Reserve reserves CPU, memory and disk for instances that the node does not have.
+	Reserve(instances []task.MovingInstance) (Arrival, error)
+	// Reserved repeats an earlier process's Reserve. Call it only from [Mover.Recover].
+	Reserved(instances []string) Arrival
+}
+
+// Departure is a group of frozen instances and volumes.
+type Departure interface {
+	// Running reports whether an instance was running when Freeze returned.
+	Running(instance string) bool
+	// Has reports whether the node still has an instance, or own data that waits for it.
+	Has(instance string) bool
+	// Halt records that the running instances are about to be stopped, so that they start again
+	// after Thaw or a crash.
+	Halt(ctx context.Context) error
+	// Pause reports the running instances as paused, and suspends their health checks. It does not
+	// block.
+	Pause()
+	// Seal ends the calls of cancel, and lets a Delete proceed. Nothing may read the data any more.
+	Seal()
+
+	// Thaw returns the instances to the launcher, which then carries out the waiting commands.
+	Thaw()
+	// Drop erases the instances, and keeps the volumes frozen until Thaw. It can be repeated.
+	Drop(ctx context.Context) error
+}
+
+// Arrival is a group of instances that may come to the node. The launcher does not report them, and
+// treats commands for them as for unknown instances until Install.
+type Arrival interface {
+	// Fetch downloads an instance's image.
+	Fetch(ctx context.Context, instance string) error
+	// Receive records a VM that arrives live, and returns its description for
+	// [driver.Migrator.Immigrate].
+	Receive(ctx context.Context, instance string) (driver.Instance, error)
+
+	// Install lets the instances start.
+	Install()
+	// Settle ends the reservation after Install. A VM that has received no command is reported as
+	// stopped in its previous generation from now on, so the controller starts or deletes it.
+	Settle()
+	// Discard erases the VMs, and ends the reservation. It can be repeated.
+	Discard(ctx context.Context) error
+}

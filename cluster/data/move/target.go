@@ -1,0 +1,287 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/data/transfer"
+	"github.com/ciaocloud/ciao/cluster/data/worker"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/storage/disk"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// lingering is how long the target keeps the link open for the source to read its last notice.
+const lingering = 10 * time.Second
+
+// target is the session of an attempt's target.
+type target struct {
+	*Mover
+	attempt *attempt
+	cargo   task.Cargo
+
+	link     *transfer.Link
+	control  control
+	manifest manifest
+	places   []string // by part: the directory, or the file of a VM's disk
+	incoming map[string]driver.Instance
+}
+
+// expect opens the target's session, and returns its port.
+func (m *Mover) expect(step task.Move) (uint16, error) {
+	a, err := m.newAttempt(step)
+	if err != nil {
+		return 0, err
+	}
+	link, port, err := m.config.Port.Expect(step.Attempt, step.Ticket)
+	if err != nil {
+		return 0, err
+	}
+	t := &target{Mover: m, attempt: a, cargo: step.Cargo, link: link, incoming: map[string]driver.Instance{}}
+	if err := m.open(a, t.run); err != nil {
+		return 0, errors.Join(err, link.Close())
+	}
+	return port, nil
+}
+
+func (t *target) run(ctx context.Context) error {
+	defer t.link.Close()
+	context.AfterFunc(ctx, func() { _ = t.link.Close() }) // it ends blocked reads and writes
+	go func() {
+		<-t.link.Done()
+		t.attempt.cancel(interrupted("the connection to the move's source has ended: %v", t.link.Err()))
+	}()
+	waiting, stop := context.WithTimeout(ctx, t.scaled(task.MoveIdle))
+	conn, err := t.link.Stream(waiting, controlStream)
+	if stop(); err != nil {
+		return err
+	}
+	t.control = newControl(conn)
+	last := notice{Reached: complete}
+	if err = t.receive(ctx); err != nil {
+		last = failureNotice(t.describe(err))
+	}
+	if t.control.Encode(last) == nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(t.scaled(lingering)):
+		}
+	}
+	return err
+}
+
+// describe gives a full disk the remedy of a move.
+func (t *target) describe(err error) error {
+	if errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("%w: the disk of %s has no room for the move's %d MiB; free some space there, or choose another node",
+			cluster.ErrNoCapacity, t.host.Name(), (t.manifest.bytes()+1<<20-1)>>20)
+	}
+	return err
+}
+
+// receive returns when the copy is complete and marked.
+func (t *target) receive(ctx context.Context) error {
+	if err := t.control.Decode(&t.manifest); err != nil {
+		return err
+	}
+	if err := t.accept(ctx); err != nil {
+		return err
+	}
+	if err := t.control.Encode(notice{Reached: accepted}); err != nil {
+		return err
+	}
+	err := disk.WhileRoom(ctx, t.attempt.directory, func(ctx context.Context) error {
+		all, ctx := errgroup.WithContext(ctx)
+		all.Go(func() error { return t.fetchImages(ctx) })
+		for n, p := range t.manifest.Parts {
+			if p.VM == "" {
+				all.Go(func() error { return t.receiveDirectory(ctx, n) })
+			}
+		}
+		for n := range t.manifest.VMs {
+			all.Go(func() error { return t.immigrate(ctx, n) })
+		}
+		if err := all.Wait(); err != nil {
+			return context.Cause(ctx)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return t.mark(t.attempt)
+}
+
+// accept checks that the node can take the cargo, and prepares its places.
+func (t *target) accept(ctx context.Context) error {
+	if err := t.manifest.check(t.attempt.Attempt); err != nil {
+		return err
+	}
+	arrival, err := t.host.Reserve(t.cargo.Instances)
+	if err != nil {
+		return err
+	}
+	t.attempt.arrival = arrival
+	for _, one := range t.manifest.VMs {
+		if t.migrator() == nil {
+			return fmt.Errorf("%w: %s cannot receive VMs; choose another node", cluster.ErrNoCapacity, t.host.Name())
+		}
+		if one.Blueprint != nil {
+			if err := t.migrator().CheckBlueprint(ctx, one.Blueprint); err != nil {
+				return err
+			}
+		}
+	}
+	if err := t.reserveRoom(ctx); err != nil {
+		return err
+	}
+	if err := t.create(t.attempt, t.manifest); err != nil {
+		return err
+	}
+	for _, p := range t.manifest.Parts {
+		place, err := t.stage(p)
+		if err != nil {
+			return err
+		}
+		t.places = append(t.places, place)
+	}
+	return t.prepareInstances(ctx)
+}
+
+// reserveRoom checks that the copy fits beside the rest of all other copies in progress.
+func (t *target) reserveRoom(ctx context.Context) error {
+	promised := map[string]int64{} // by directory
+	t.update(func() {
+		t.attempt.promised = t.manifest.bytes()
+		for _, a := range t.attempts {
+			if !a.marked && a.promised > 0 {
+				promised[a.directory] = a.promised
+			}
+		}
+	})
+	var needed int64
+	for directory, bytes := range promised {
+		needed += max(0, bytes-usage.Allocated(directory))
+	}
+	return t.config.Worker.MakeRoom(ctx, filepath.Dir(t.area()), needed)
+}
+
+func (t *target) isLive(id string) bool {
+	return slices.ContainsFunc(t.manifest.VMs, func(one vm) bool { return one.ID == id && one.Blueprint != nil })
+}
+
+// stage makes the parent of a part's copy, and returns the copy's path.
+func (t *target) stage(p part) (place string, err error) {
+	switch {
+	case p.Volume != "":
+		place = t.attempt.path(volumesDir, p.Volume)
+	case p.Snapshot != "":
+		place = t.attempt.path(snapshotsDir, p.Snapshot)
+	case p.VM != "" && t.isLive(p.VM):
+		return "", nil // the driver puts it into the instance
+	default:
+		own := cluster.Part{Role: p.Role, Target: p.Target, Content: cluster.ContentDisk}
+		if p.Role == cluster.PartImageVolume {
+			own.Content = cluster.ContentFiles
+		}
+		parent := t.attempt.path(instancesDir, p.Instance)
+		if err := errors.Join(makeDirectory(parent), os.WriteFile(filepath.Join(parent, broughtFile), nil, 0o600)); err != nil {
+			return "", err
+		}
+		if place, err = worker.StageWaiting(parent, own); err != nil {
+			return "", err
+		}
+		if own.Content == cluster.ContentFiles {
+			place = local.PlaceIn(place, own.Content).Directory
+		}
+	}
+	if p.VM != "" {
+		place = local.PlaceIn(place, cluster.ContentDisk).File.Path
+	}
+	return place, makeDirectory(filepath.Dir(place))
+}
+
+// prepareInstances records the VMs that arrive live. An instance for which stale data is waiting
+// gets a directory of own data, even an empty one, so that Install replaces that.
+func (t *target) prepareInstances(ctx context.Context) error {
+	for _, i := range t.cargo.Instances {
+		id := i.Start.Instance
+		if exists(t.config.Worker.WaitingDirectory(id)) {
+			if err := makeDirectory(t.attempt.path(instancesDir, id)); err != nil {
+				return err
+			}
+		}
+		if !t.isLive(id) {
+			continue
+		}
+		instance, err := t.attempt.arrival.Receive(ctx, id)
+		if err != nil {
+			return cluster.Wrap(err, "instance %s", i.Start.Name)
+		}
+		for n, v := range i.Start.Volumes {
+			if v.Storage != cluster.StorageCeph {
+				instance.Volumes[n].Place = local.PlaceIn(t.volumeDirectory(v.ID), cluster.ContentDisk)
+			}
+		}
+		t.incoming[id] = instance
+	}
+	return nil
+}
+
+// fetchImages fetches the images that the instances need to start. An instance that has ended moves
+// without its image, with a warning.
+func (t *target) fetchImages(ctx context.Context) error {
+	done := notice{Reached: prepared}
+	for _, i := range t.cargo.Instances {
+		if t.isLive(i.Start.Instance) {
+			continue
+		}
+		err := cluster.Wrap(t.attempt.arrival.Fetch(ctx, i.Start.Instance), "%s cannot fetch the image of instance %s", t.host.Name(), i.Start.Name)
+		if err != nil && (i.Running || ctx.Err() != nil) {
+			return err
+		} else if err != nil {
+			done.Warnings = append(done.Warnings, err.Error())
+		}
+	}
+	return t.control.Encode(done)
+}
+
+func (t *target) receiveDirectory(ctx context.Context, index int) error {
+	conn, err := t.link.Stream(ctx, partStream(index))
+	if err != nil {
+		return err
+	}
+	room := func(bytes int64) error { return disk.CheckRoom(t.attempt.directory, bytes) }
+	_, err = precopy.Receive(ctx, conn, t.places[index], precopy.Options{Room: room})
+	return err
+}
+
+func (t *target) immigrate(ctx context.Context, index int) error {
+	one := t.manifest.VMs[index]
+	how := driver.Immigration{Streams: vmStreams(t.link, index), Blueprint: one.Blueprint, Instance: t.incoming[one.ID]}
+	for n, p := range t.manifest.Parts {
+		if p.VM == one.ID {
+			how.Disks = append(how.Disks, driver.DiskCopy{Role: p.Role, Volume: p.Volume, To: t.places[n]})
+		}
+	}
+	err := t.migrator().Immigrate(ctx, how)
+	for _, copied := range how.Disks {
+		if err == nil && copied.To != "" {
+			err = statefile.SyncDirectory(filepath.Dir(copied.To))
+		}
+	}
+	return err
+}
