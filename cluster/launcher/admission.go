@@ -19,12 +19,24 @@ type refusal struct {
 // admit checks a Start against what the node runs and has left. What the instance itself already
 // holds counts as free. l.mu is held.
 func (l *Launcher) admit(s *payload.Start) *refusal {
-	if l.drivers[s.Kind] == nil || !slices.Contains(l.roles, roleFor(s.Kind)) {
-		return &refusal{fmt.Sprintf("this node does not run instances of kind %q", s.Kind), true}
+	if refused := l.checkKind(s); refused != nil {
+		return refused
 	}
 	if err := checkAttachment(s); err != nil {
 		return &refusal{bounded(err.Error()), false}
 	}
+	return l.checkRoom(s)
+}
+
+func (l *Launcher) checkKind(s *payload.Start) *refusal {
+	if l.drivers[s.Kind] == nil || !slices.Contains(l.roles, roleFor(s.Kind)) {
+		return &refusal{fmt.Sprintf("this node does not run instances of kind %q", s.Kind), true}
+	}
+	return nil
+}
+
+// checkRoom checks a start's group and resources. l.mu is held.
+func (l *Launcher) checkRoom(s *payload.Start) *refusal {
 	if l.grouped(s) {
 		return &refusal{fmt.Sprintf("the node already has an instance of group %q", bounded(s.Spec.Requirements.Spread)), true}
 	}

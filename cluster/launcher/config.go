@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/move/movehost"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -61,6 +62,8 @@ type Config struct {
 	Worker Worker
 	// Restored holds the own data that the worker has restored for instances. It may be nil.
 	Restored Restored
+	// Mover takes instances and their data to other nodes, and receives them; nil refuses moves.
+	Mover movehost.Mover
 	// Ingress runs the node's ingress proxy; nil if the node cannot.
 	Ingress Ingress
 

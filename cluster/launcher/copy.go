@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -21,7 +22,11 @@ func (l *Launcher) copyFiles(ctx context.Context, d driver.Driver, id string, re
 	if !able {
 		return fmt.Errorf("%w: this node cannot copy files of instances of kind %s", cluster.ErrInvalid, d.Kind())
 	}
-	if err := l.checkVolumes(id, request.Volumes); err != nil {
+	if o := l.ownerOf(id); o != nil && request.In {
+		o.copiesIn.Add(1) // before the check, so that either the copy or a move gives way
+		defer o.copiesIn.Add(-1)
+	}
+	if err := cmp.Or(l.checkStays(id), l.checkVolumes(id, request.Volumes)); err != nil {
 		return err
 	}
 	c := driver.Copy{

@@ -38,6 +38,7 @@ func (l *Launcher) discardVolume(ctx context.Context, o payload.VolumeOrder) (ke
 type disposal struct {
 	payload.Disposal
 	Deletion string `json:"deletion,omitempty"` // id, so that a restarted launcher continues it
+	Moved    bool   `json:"moved,omitempty"`    // another node has the instance and its volumes
 }
 
 // dispose records a Delete's disposal.

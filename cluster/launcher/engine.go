@@ -182,7 +182,7 @@ func (l *Launcher) adopt(kind cluster.Kind, statuses []driver.Status) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, status := range statuses {
-		if l.owners[status.ID] != nil || l.unreadable[status.ID] || !cluster.ValidID(status.ID) {
+		if l.owners[status.ID] != nil || l.newcomers[status.ID] != nil || l.unreadable[status.ID] || !cluster.ValidID(status.ID) {
 			continue
 		}
 		l.logger.Info("removing a carrier that has no record", "instance", status.ID, "kind", kind)

@@ -22,6 +22,7 @@ type claim struct {
 	ids    []string                // of instances and volumes
 	cancel context.CancelCauseFunc // of the task; nil for an operation
 	ended  chan struct{}
+	seal   bool // a hold that cannot be cancelled, and that a deletion ignores
 }
 
 // claims are the present claims by id. Launcher.mu guards them.
@@ -36,13 +37,30 @@ func (all claims) add(ids []string, cancel context.CancelCauseFunc) *claim {
 	return c
 }
 
-// conflict returns a claim on one of the ids, or nil.
-func (all claims) conflict(ids []string, onlyHolds bool) *claim {
+// addSeal makes the claim of a move's sealed source.
+func (all claims) addSeal(ids []string) *claim {
+	c := all.add(ids, func(error) {})
+	c.seal = true
+	return c
+}
+
+// blocking returns a hold that an operation must wait for, or nil.
+func (all claims) blocking(ids []string, op operation) *claim {
 	for _, id := range ids {
 		for _, c := range all[id] {
-			if c.cancel != nil || !onlyHolds {
+			if c.cancel != nil && (!c.seal || op != remove) {
 				return c
 			}
+		}
+	}
+	return nil
+}
+
+// conflict returns a claim on one of the ids, or nil.
+func (all claims) conflict(ids []string) *claim {
+	for _, id := range ids {
+		if len(all[id]) > 0 {
+			return all[id][0]
 		}
 	}
 	return nil
@@ -61,9 +79,9 @@ func (l *Launcher) endClaim(c *claim) {
 
 // use claims an instance and volumes for an operation, and waits until no task holds them. No new
 // task can hold them meanwhile. It calls waiting if it blocks.
-func (l *Launcher) use(ctx context.Context, ids []string, name string, waiting func()) (release func(), err error) {
+func (l *Launcher) use(ctx context.Context, op operation, ids []string, name string, waiting func()) (release func(), err error) {
 	l.mu.Lock()
-	own, hold := l.claims.add(ids, nil), l.claims.conflict(ids, true)
+	own, hold := l.claims.add(ids, nil), l.claims.blocking(ids, op)
 	l.mu.Unlock()
 	release = func() { l.endClaim(own) }
 	if hold == nil {
@@ -84,7 +102,7 @@ func (l *Launcher) use(ctx context.Context, ids []string, name string, waiting f
 			return nil, context.Cause(ctx)
 		}
 		l.mu.Lock()
-		hold = l.claims.conflict(ids, true)
+		hold = l.claims.blocking(ids, op)
 		l.mu.Unlock()
 	}
 	return release, nil
@@ -106,7 +124,7 @@ func (j *job) awaitHolds(ctx context.Context) (release func(), err error) {
 		used, _ := j.launcher.records.used(&j.record)
 		ids = append(ids, used...)
 	}
-	return j.launcher.use(ctx, ids, j.record.Name, func() {
+	return j.launcher.use(ctx, j.operation, ids, j.record.Name, func() {
 		j.owner.release()
 		j.progress("snapshot", "waiting for a copy of its data")
 	})
@@ -155,7 +173,7 @@ func (h host) claim(ctx context.Context, instance string, volumes []string) (*cl
 			l.mu.Unlock()
 			return nil, nil, fmt.Errorf("%w: the node does not have instance %s; it may just have been deleted", cluster.ErrNotFound, bounded(instance))
 		}
-		other := l.claims.conflict(ids, false)
+		other := l.claims.conflict(ids)
 		if other == nil {
 			defer l.mu.Unlock()
 			return l.claims.add(ids, h.cancel), held, nil

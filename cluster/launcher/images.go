@@ -63,6 +63,11 @@ func (l *Launcher) startsFrom(digest string) bool {
 			return true
 		}
 	}
+	for _, n := range l.newcomers {
+		if digestOf(n.start.Image) == digest {
+			return true
+		}
+	}
 	return slices.Contains(l.copied, digest)
 }
 

@@ -25,12 +25,14 @@ const (
 func (l *Launcher) sendInventory(ctx context.Context, to ssntp.ID) error {
 	state, status := l.status()
 	reports := l.reports()
-	volumes, evicted := l.volumesHere(ctx), l.config.Trash.Evicted()
-	parts := max(1, (len(reports)+inventoryPart-1)/inventoryPart, (max(len(volumes), len(evicted))+inventoryVolumes-1)/inventoryVolumes)
+	volumes, evicted, waiting := l.volumesHere(ctx), l.config.Trash.Evicted(), l.awaited()
+	parts := max(1, (len(reports)+inventoryPart-1)/inventoryPart, (max(len(volumes), len(evicted), len(waiting))+inventoryVolumes-1)/inventoryVolumes)
 	for part := range parts {
 		body := payload.Inventory{State: state, Node: status, Part: part, Parts: parts}
 		body.Instances = partOf(reports, part, inventoryPart)
 		body.Volumes = partOf(volumes, part, inventoryVolumes)
+		body.Tokens = l.config.tokensOf(body.Volumes)
+		body.Waiting = partOf(waiting, part, inventoryVolumes)
 		body.Evicted = partOf(evicted, part, inventoryVolumes)
 		body.HasSnapshots = part == 0 && l.config.hasSnapshots()
 		if err := l.link.send(ctx, ssntp.Inventory, to, body); err != nil {

@@ -46,8 +46,10 @@ type Launcher struct {
 	copied     []string          // digests of the images that volumes are being made from, one for each
 	tombstones *tombstones
 	claims     claims
-	unreadable map[string]bool // directories that are not touched
-	sent       nodeStatus      // the status that the cluster received last
+	departures map[string]*departure // by instance
+	newcomers  map[string]*newcomer  // by instance
+	unreadable map[string]bool       // directories that are not touched
+	sent       nodeStatus            // the status that the cluster received last
 
 	reach reach
 
@@ -73,6 +75,7 @@ func New(config Config) (*Launcher, error) {
 		records: records{InstancesDirectory(config.Directory)}, outbox: newOutbox(config.scaled(holdTime)),
 		slots: newSlots(config.MaxParallelStarts), tally: newTally(),
 		owners: map[string]*owner{}, claims: claims{}, tombstones: newTombstones(), unreadable: map[string]bool{}, reach: config.firstReach(),
+		departures: map[string]*departure{}, newcomers: map[string]*newcomer{},
 	}
 	for _, d := range config.Drivers {
 		l.drivers[d.Kind()], l.engines[d.Kind()] = d, &engine{launcher: l, driver: d, suspected: make(chan struct{}, 1)}
@@ -123,6 +126,9 @@ func (l *Launcher) work(ctx context.Context) {
 	l.group.Go(func() { l.watchReach(ctx) })
 	l.group.Go(func() { l.deliver(ctx) })
 	l.group.Go(func() { l.sample(ctx) })
+	if l.config.Mover != nil {
+		l.group.Go(l.config.Mover.Run)
+	}
 	if l.config.Trash != nil {
 		l.group.Go(func() { l.config.Trash.Run(ctx, l.outbox.inventoryChanged) })
 	}
@@ -142,6 +148,7 @@ func (l *Launcher) retire(o *owner) {
 	delete(l.owners, o.id)
 	l.tombstones.add(o.id, o.machine.generation, o.used)
 	l.tombstones.describe(&o.record)
+	close(o.retired)
 	l.reportGone(o.id, o.machine.generation)
 	l.mu.Unlock()
 	wishes, _ := o.box.take()

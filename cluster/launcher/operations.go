@@ -125,7 +125,7 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 		if err == nil {
 			err = j.discardCarrier(ctx)
 		}
-		if err == nil {
+		if err == nil && !j.record.Disposal.Moved {
 			err = j.dropVolumes(ctx)
 		}
 	case disconnect:
@@ -165,8 +165,10 @@ func (j *job) create(ctx context.Context) error {
 	j.launcher.config.Trash.Relieve(ctx)
 	instance := j.instance()
 	var err error
-	if instance.Image, err = j.image(ctx, tell); err != nil {
-		return err
+	if j.record.Arrived.Generation == 0 { // a VM that has arrived live has its disk
+		if instance.Image, err = j.image(ctx, tell); err != nil {
+			return err
+		}
 	}
 	if instance.Volumes, err = j.volumes(ctx, tell); err != nil {
 		return err
@@ -175,6 +177,9 @@ func (j *job) create(ctx context.Context) error {
 		return err
 	}
 	tell(string(create), "")
+	if err := j.adoptCovered(ctx, instance, tell); err != nil {
+		return err
+	}
 	if err := j.driver.Create(ctx, instance, tell); err != nil {
 		return err
 	}
@@ -255,8 +260,10 @@ func (j *job) instance() driver.Instance {
 func (o *owner) forget() outcome {
 	result := outcome{operation: forget, generation: o.machine.generation}
 	used, err := o.launcher.records.used(&o.record)
-	if err = errors.Join(err, o.removeSecrets()); err == nil {
-		o.used = used
+	if err = errors.Join(err, o.launcher.removeSecrets(o.id)); err == nil {
+		if !o.record.Disposal.Moved {
+			o.used = used
+		}
 		err = o.launcher.records.remove(o.id)
 	}
 	if err != nil {

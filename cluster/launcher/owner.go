@@ -22,6 +22,7 @@ type owner struct {
 	launcher *Launcher
 	id       string
 	box      *mailbox
+	retired  chan struct{} // closed when the instance is gone
 
 	machine machine
 	record  record
@@ -46,7 +47,8 @@ type owner struct {
 	// the image's check, from the start operation to the check of that run
 	imageCheck atomic.Pointer[cluster.Health]
 
-	pause atomic.Pointer[chan struct{}] // the last one; closed when it has ended
+	pause    atomic.Pointer[chan struct{}] // the last one; closed when it has ended
+	copiesIn atomic.Int32                  // copies of files into the instance that are in progress
 
 	// attachment receives the result of attaching, while a one-off container waits for its client.
 	attachment atomic.Pointer[chan error]
@@ -64,6 +66,7 @@ func (l *Launcher) newOwner(r record) *owner {
 	o := &owner{
 		launcher: l,
 		id:       r.ID,
+		retired:  make(chan struct{}),
 		machine:  machine{boot: l.config.Boot},
 		record:   r,
 		kept:     r.lasting(),
@@ -154,6 +157,7 @@ func (o *owner) read(ctx context.Context) {
 // follow takes a newer command. It is on disk before anything else happens.
 func (o *owner) follow(ctx context.Context, w command) {
 	refused := w.refused
+	o.interruptMove()
 	o.wanted = nil // they were for the earlier generation
 	o.noteStart(w.start != nil)
 	switch {
@@ -176,11 +180,14 @@ func (o *owner) follow(ctx context.Context, w command) {
 // accept records a start and its recipe.
 func (o *owner) accept(s *payload.Start) *refusal {
 	next := o.record
-	next.Generation, next.Want = s.Generation, cluster.WantActive
-	next.Name, next.Tenant, next.Kind, next.Spec, next.Privileged, next.Image, next.Volumes = s.Name, s.Tenant, s.Kind, new(s.Spec), s.Privileged, s.Image, s.Volumes
-	next.Subnet, next.MAC, next.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
+	next.describe(s)
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
-	next.SecretsAt, next.Peers, next.Root = s.SecretsAt, s.Peers, s.Root
+	next.Halted, next.Incoming = false, false
+	if next.Arrived.Generation == s.Generation {
+		next.Heard = true // the guest has its address
+	} else {
+		next.Arrived = arrived{}
+	}
 	next.Restarts, next.Row, next.Again, next.Resized = 0, 0, time.Time{}, cluster.Resources{}
 	next.Disposal = disposal{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
@@ -226,7 +233,7 @@ func (o *owner) act(ctx context.Context, a action) {
 func (o *owner) keep() {
 	m, r := &o.machine, &o.record
 	durable := r.Want != m.want || r.Generation != m.generation || o.kept.launched != m.launched
-	r.Launched = m.launched
+	r.Launched, r.Halted, r.Incoming = m.launched, m.halt != notHalted, m.incoming
 	r.Want, r.Generation, r.Settled, r.Boot, r.Failure, r.Retry = m.want, m.generation, m.settled, m.ran, m.failure, m.retry
 	r.Cause = m.cause
 	r.keepRestarts(&m.restarts)
@@ -257,7 +264,7 @@ func (o *owner) keep() {
 // unplugged reports whether the instance must have no port. The network namespace of a stopped
 // process would still answer for its address, which a restored store may give to another instance.
 func (o *owner) unplugged() bool {
-	return o.machine.finished() || o.record.Kind == cluster.KindProcess && o.machine.state() == cluster.Stopped
+	return o.machine.incoming || o.machine.finished() || o.record.Kind == cluster.KindProcess && o.machine.state() == cluster.Stopped
 }
 
 // port is the instance's port in its network.

@@ -91,12 +91,16 @@ func (l *Launcher) start(s payload.Start) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	moved := l.land(s.Instance)
+	if l.newcomers[s.Instance] != nil || l.departures[s.Instance] != nil && l.owners[s.Instance] == nil {
+		return // a move has its data; the controller repeats the start
+	}
 	o := l.owners[s.Instance]
 	if o == nil && l.tombstones.covers(s.Instance, s.Generation) {
 		l.reportGone(s.Instance, s.Generation)
 		return
 	}
-	if o == nil && l.maintenance {
+	if o == nil && l.maintenance && !moved {
 		// A refusal would fail an instance that may be able to run nowhere else. The controller
 		// repeats the start after the maintenance, or moves the instance.
 		l.reportGone(s.Instance, s.Generation)
@@ -138,6 +142,7 @@ func (l *Launcher) takePaths(s *payload.Start) bool {
 func (l *Launcher) command(instance string, w command) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.land(instance)
 	if o := l.owners[instance]; o != nil {
 		o.box.put(event{command: w})
 		return

@@ -72,6 +72,20 @@ type record struct {
 	Launched bool `json:"launched,omitempty"`
 	// status of the health command in the present run
 	Check cluster.HealthStatus `json:"check,omitempty"`
+
+	Halted bool `json:"halted,omitempty"` // see halt
+	// Sealed only keeps older launchers from the instance; the mover has the seal itself.
+	Sealed   bool    `json:"-"`
+	Incoming bool    `json:"incoming,omitempty"` // see machine.incoming
+	Arrived  arrived `json:"arrived,omitzero"`
+}
+
+// describe takes the generation and the recipe of a start.
+func (r *record) describe(s *payload.Start) {
+	r.Generation, r.Want = s.Generation, cluster.WantActive
+	r.Name, r.Tenant, r.Kind, r.Spec, r.Privileged, r.Image, r.Volumes = s.Name, s.Tenant, s.Kind, new(s.Spec), s.Privileged, s.Image, s.Volumes
+	r.Subnet, r.MAC, r.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
+	r.SecretsAt, r.Peers, r.Root = s.SecretsAt, s.Peers, s.Root
 }
 
 // noSpec is the Spec of an instance whose start the node has not accepted.
@@ -93,17 +107,21 @@ type lasting struct {
 	again        int64
 	imageVolumes cluster.ImageVolumes
 	check        cluster.HealthStatus
+	halted       bool
+	sealed       bool
 }
 
 func (r *record) lasting() lasting {
 	return lasting{
 		r.Want, r.Generation, r.Grace, r.Settled, r.Boot, r.Failure, r.Reason, r.Launched, r.Retry, r.Heard,
-		r.Restarts, r.Again.UnixMicro(), r.ImageVolumes, r.Check,
+		r.Restarts, r.Again.UnixMicro(), r.ImageVolumes, r.Check, r.Halted, r.Sealed,
 	}
 }
 
 const (
 	recordVersion = 1
+	// Launchers without moves cannot read this version, so they leave the instance alone.
+	movingVersion = 2
 	recordFile    = "instance.json"
 	deletedPrefix = ".deleted-"
 )
@@ -115,7 +133,9 @@ func (r records) path(id string) string { return filepath.Join(r.directory, id) 
 
 // save writes a record, whole or not at all. With durable it also survives a loss of power.
 func (r records) save(record *record, durable bool) error {
-	record.Version = recordVersion
+	if record.Version = recordVersion; record.Sealed || record.Incoming {
+		record.Version = movingVersion
+	}
 	data, err := json.Marshal(record)
 	if err != nil {
 		return fmt.Errorf("encode the record of instance %s: %w", record.ID, err)
@@ -168,10 +188,10 @@ func (r records) read(id string) (record, error) {
 	if err != nil {
 		return one, err
 	}
-	if one.ID != id || one.Version != recordVersion {
+	if one.ID != id || one.Version != recordVersion && one.Version != movingVersion {
 		return one, fmt.Errorf("%w: it is of instance %q, version %d", cluster.ErrInvalid, one.ID, one.Version)
 	}
-	one.Spec = cmp.Or(one.Spec, &noSpec)
+	one.Spec, one.Sealed = cmp.Or(one.Spec, &noSpec), one.Version == movingVersion && !one.Incoming
 	if one.Boot == "" && one.Settled == cluster.Active && r.writtenBefore(id, bootedAt()) {
 		one.Boot = unknownBoot
 	}

@@ -27,6 +27,11 @@ func (l *Launcher) restore(ctx context.Context) error {
 		l.noteUnreadable(kept)
 	}
 	l.collectSecrets(kept)
+	if l.config.Mover != nil {
+		if err := l.config.Mover.Recover(ctx, moveHost{l}); err != nil {
+			return err
+		}
+	}
 	carried := map[cluster.Kind]map[string]driver.Status{}
 	for kind, e := range l.engines {
 		if carried[kind], err = e.firstList(ctx); err != nil {
@@ -66,8 +71,12 @@ func (l *Launcher) checkNothingRan(containers map[string]driver.Status) error {
 
 // restoreOne gives a record its owner. l.mu is held.
 func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driver.Status) {
-	o := l.newOwner(r)
+	if l.restoreNewcomer(r) {
+		return
+	}
+	o, departing := l.newOwner(r), l.departures[r.ID]
 	o.machine = restored(r, l.config.Boot)
+	o.machine.frozen, o.record.Sealed = departing != nil, departing != nil && departing.sealed
 	if l.drivers[r.Kind] == nil {
 		l.logger.Error("an instance is left alone: the node has no driver of its kind", "instance", r.ID, "kind", r.Kind)
 		l.unreadable[r.ID] = true
@@ -83,7 +92,9 @@ func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driv
 	if port, wanted := r.port(); wanted && !o.unplugged() {
 		l.fabric.adopt(port)
 	}
-	l.finishTask(o, l.drivers[r.Kind])
+	if l.finishTask(o, l.drivers[r.Kind]); o.record.Sealed && r.Settled == cluster.Active {
+		o.setPaused(true)
+	}
 	l.report(o, o.report())
 	l.run(o)
 }
@@ -93,6 +104,9 @@ func restored(r record, boot string) machine {
 	m := machine{want: r.Want, generation: r.Generation, settled: r.Settled, boot: boot, ran: r.Boot, failure: r.Failure, retry: r.Retry}
 	m.cause = cmp.Or(r.Cause, cluster.ReleasedCause(r.Failure))
 	m.restarts, m.imageVolumes, m.launched = r.keptRestarts(), r.ImageVolumes, r.Launched
+	if m.incoming = r.Incoming; r.Halted {
+		m.halt = halting
+	}
 	switch r.Settled {
 	case cluster.Stopped:
 		m.killed = r.Reason

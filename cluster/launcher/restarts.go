@@ -47,7 +47,8 @@ func pauseOf(row int, interrupted bool) time.Duration {
 // startsAgain says whether the carrier has ended and will be restarted.
 func (m *machine) startsAgain() bool {
 	c := m.carrier
-	return c.Condition == driver.Ended && c.Generation == m.generation && !m.once() && (c.Interrupted || m.restarts.policy.Restarts(c.ExitCode))
+	return c.Condition == driver.Ended && c.Generation == m.generation && !m.once() && m.halt == notHalted &&
+		(c.Interrupted || m.restarts.policy.Restarts(c.ExitCode))
 }
 
 // once says whether the program must start at most once in a generation.

@@ -102,7 +102,7 @@ func askControllers[T any](ctx context.Context, j *job, limit time.Duration, ask
 // does so only once, because the engine cannot open the instance's files meanwhile.
 func (o *owner) dropSecrets() {
 	m, store := &o.machine, o.launcher.config.SecretStore
-	ended := slices.Contains([]cluster.State{cluster.Stopped, cluster.Exited, cluster.Failed}, m.state())
+	ended := slices.Contains([]cluster.State{cluster.Stopped, cluster.Exited, cluster.Failed}, m.state()) && !m.incoming
 	// a stop is reported while the carrier is looked at once more
 	quiet := m.running == idle || m.running == look && m.state() == cluster.Stopped
 	o.erased = o.erased && ended
@@ -116,10 +116,10 @@ func (o *owner) dropSecrets() {
 	o.erased = true
 }
 
-// removeSecrets removes all that the store has of the instance.
-func (o *owner) removeSecrets() error {
-	if store := o.launcher.config.SecretStore; store != nil {
-		return store.remove(o.id)
+// removeSecrets removes all that the store has of an instance.
+func (l *Launcher) removeSecrets(id string) error {
+	if store := l.config.SecretStore; store != nil {
+		return store.remove(id)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ func (m *machine) isActive() bool {
 
 func (m *machine) isExited() bool {
 	c := m.carrier
-	return c.Condition == driver.Ended && c.Generation == m.generation && !c.Interrupted && !m.startsAgain()
+	return c.Condition == driver.Ended && c.Generation == m.generation && !c.Interrupted && !m.startsAgain() && m.halt == notHalted
 }
 
 // settle notes a lasting state. It outlives the launcher, so that a one-shot instance does not run
@@ -26,6 +26,9 @@ func (m *machine) settle() {
 	}
 	if m.isActive() {
 		m.ran, m.restarts.underway, m.restarts.pause = m.boot, false, 0
+	}
+	if m.halt == halted && (m.isActive() || m.want == cluster.WantStopped) {
+		m.halt = notHalted
 	}
 }
 
@@ -59,7 +62,7 @@ func (m *machine) stoppedState() cluster.State {
 	switch {
 	case m.settled == cluster.Stopped && m.carrier.Condition != driver.Running:
 		return cluster.Stopped
-	case m.carrier.Condition == "", m.carrier.Condition == driver.Running:
+	case m.carrier.Condition == "", m.carrier.Condition == driver.Running, m.halt == halting:
 		return cluster.Stopping
 	case m.running != idle && m.running != look:
 		return cluster.Stopping // a start is still being cancelled

@@ -73,6 +73,10 @@ type machine struct {
 	restarts restarts
 	launched bool // it runs once, and the start of this generation has begun; on disk
 
+	frozen   bool // see freeze
+	halt     halt // on disk, as halting
+	incoming bool // a live migration has brought it, and it is frozen until a command comes; on disk
+
 	carrier  driver.Status // Condition "" is unknown
 	stale    bool          // the carrier may have changed since then
 	prepared progress      // how far the present start has come
@@ -137,7 +141,11 @@ func (m *machine) setWanted(want cluster.Desired, generation uint64) {
 	if generation != m.generation {
 		m.restarts.count, m.launched = 0, false
 	}
-	m.want, m.generation = want, generation
+	m.want, m.generation, m.halt = want, generation, notHalted
+	if m.incoming && want == cluster.WantStopped { // its paused carrier does not count as running
+		m.halt = halting
+	}
+	m.incoming = false
 	m.settled, m.ran, m.failure, m.killed, m.retry = "", "", "", "", false
 	m.attempts, m.setbacks, m.waiting, m.problem, m.lastTry = 0, 0, false, "", ""
 	m.blocked, m.blocks, m.cause = "", 0, ""
@@ -212,7 +220,7 @@ func (m *machine) failed(o outcome) action {
 		}
 		m.attempts, m.blocked = m.attempts+1, ""
 		if o.failed != unavailable || m.attempts >= maxAttempts {
-			if m.restarts.retriesForever() {
+			if m.restarts.retriesForever() || m.halt == halted {
 				return action{wait: lastPause}
 			}
 			m.waiting = false
@@ -250,6 +258,9 @@ func (m *machine) succeed(o outcome) {
 	case stop:
 		m.carrier = driver.Status{Condition: driver.Ended, Generation: m.carrier.Generation}
 		m.killed = o.status.Reason
+		if m.halt == halting {
+			m.halt, m.settled = halted, ""
+		}
 	case remove:
 		m.removed, m.carrier = true, driver.Status{Condition: driver.Absent}
 	case disconnect:
@@ -264,6 +275,9 @@ func (m *machine) succeed(o outcome) {
 
 // observe takes the carrier's status from the driver.
 func (m *machine) observe(status driver.Status) {
+	if m.frozen || m.incoming {
+		return // it looks again afterwards
+	}
 	if status.Condition == driver.Absent && m.settled == cluster.Exited {
 		return // removed after it ended: the result is already known
 	}
@@ -271,7 +285,7 @@ func (m *machine) observe(status driver.Status) {
 		status.Interrupted, status.Reason = true, "the machine went down"
 	}
 	m.carrier, m.imageVolumes = status, imageVolumesOf(status, m.imageVolumes)
-	if status.Empty && m.want == cluster.WantActive && status.Generation == m.generation && !m.startsAgain() {
+	if status.Empty && m.want == cluster.WantActive && status.Generation == m.generation && !m.startsAgain() && m.halt == notHalted {
 		m.imageVolumes = cluster.NoImageVolumes // it has finished, so they stay empty
 	}
 	if status.Generation > m.generation {
@@ -292,6 +306,8 @@ func (m *machine) next() action {
 		return m.interrupt()
 	case m.want == cluster.WantDeleted:
 		return m.begin(m.deleting())
+	case m.frozen, m.incoming:
+		return action{}
 	case m.stale || m.carrier.Condition == "":
 		m.stale = false
 		return m.begin(look)
@@ -323,11 +339,11 @@ func (m *machine) interrupt() action {
 	var unwanted bool
 	switch m.running {
 	case connect, create, start:
-		unwanted = m.want != cluster.WantActive || m.prepared == fresh && m.running != connect
+		unwanted = m.frozen || m.want != cluster.WantActive || m.prepared == fresh && m.running != connect
 	case stop:
-		unwanted = m.want == cluster.WantDeleted
+		unwanted = m.frozen || m.want == cluster.WantDeleted
 	case change:
-		unwanted = m.want != cluster.WantActive || m.carrier.Generation != m.generation
+		unwanted = m.frozen || m.want != cluster.WantActive || m.carrier.Generation != m.generation
 	}
 	if !unwanted || m.cancelled {
 		return action{}
@@ -338,6 +354,8 @@ func (m *machine) interrupt() action {
 
 func (m *machine) starting() operation {
 	switch {
+	case m.halt == halting:
+		return stop
 	case m.isActive() && m.changes:
 		return change
 	case m.settled == cluster.Exited, m.isActive():
@@ -353,7 +371,7 @@ func (m *machine) starting() operation {
 }
 
 func (m *machine) stopping() operation {
-	if m.carrier.Condition == driver.Running {
+	if m.carrier.Condition == driver.Running || m.halt == halting {
 		return stop
 	}
 	return idle

@@ -73,6 +73,9 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		return 0, err
 	}
 	if o.Signal != nil || o.Exec != nil || o.ExecWith != nil || o.ExecDetached != nil {
+		if err := l.checkStays(o.Instance); err != nil {
+			return 0, err
+		}
 		l.awaitResume(ctx, o.Instance)
 	}
 	switch {

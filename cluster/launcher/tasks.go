@@ -68,7 +68,7 @@ func (c Config) features() []cluster.Feature {
 		cluster.FeatureUndelete:  c.Worker == nil || c.Trash == nil,
 		cluster.FeatureSnapshots: c.Worker == nil,
 		cluster.FeatureBackups:   c.Worker == nil || ok && !backups.CanBackUp(),
-		cluster.FeatureMoves:     true,
+		cluster.FeatureMoves:     c.Mover == nil,
 		cluster.FeatureIngress:   c.Ingress == nil,
 	}
 	return slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return lacks[f] })
@@ -86,6 +86,8 @@ func (h host) run(ctx context.Context, request task.Request, report task.Report)
 		return h.resize(ctx, *request.Resize)
 	case request.Grow != nil:
 		return task.Result{}, h.grow(ctx, *request.Grow)
+	case request.Move != nil && h.launcher.config.Mover != nil:
+		return h.launcher.config.Mover.Step(ctx, *request.Move, report)
 	case h.launcher.config.Worker == nil:
 		return task.Result{}, fmt.Errorf("%w: this node does not store data", cluster.ErrInvalid)
 	}

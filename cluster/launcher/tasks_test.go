@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/move/movehost"
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
 )
 
@@ -20,9 +21,9 @@ func TestFeaturesNeedTheirParts(t *testing.T) {
 		config Config
 		lacks  []cluster.Feature
 	}{
-		"all":       {Config{Worker: workerWith{restic: true}, Trash: new(trash.Trash), Ingress: struct{ Ingress }{}}, nil},
-		"no restic": {Config{Worker: workerWith{}, Trash: new(trash.Trash)}, []cluster.Feature{cluster.FeatureBackups, cluster.FeatureIngress}},
-		"no worker": {Config{}, []cluster.Feature{cluster.FeatureUndelete, cluster.FeatureSnapshots, cluster.FeatureBackups, cluster.FeatureIngress}},
+		"all":       {Config{Worker: workerWith{restic: true}, Trash: new(trash.Trash), Ingress: struct{ Ingress }{}, Mover: struct{ movehost.Mover }{}}, nil},
+		"no restic": {Config{Worker: workerWith{}, Trash: new(trash.Trash)}, []cluster.Feature{cluster.FeatureBackups, cluster.FeatureIngress, cluster.FeatureMoves}},
+		"no worker": {Config{}, []cluster.Feature{cluster.FeatureUndelete, cluster.FeatureSnapshots, cluster.FeatureBackups, cluster.FeatureIngress, cluster.FeatureMoves}},
 	} {
 		has := c.config.features()
 		if lacks := slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return slices.Contains(has, f) }); !slices.Equal(lacks, c.lacks) {

@@ -46,6 +46,9 @@ func (o *owner) takeChanges(ctx context.Context, orders map[string]payload.Volum
 			o.takeChange(id, order)
 		}
 	}
+	if len(o.wanted) > 0 {
+		o.interruptMove()
+	}
 	o.act(ctx, o.machine.changesWanted(len(o.wanted) > 0))
 }
 

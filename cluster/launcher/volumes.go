@@ -167,7 +167,11 @@ func (j *job) markUsed(volumes []payload.Volume) error {
 	for _, v := range volumes {
 		fmt.Fprintln(&names, v.ID)
 	}
-	return writeFile(filepath.Join(j.launcher.records.path(j.record.ID), usedFile), []byte(names.String()), true)
+	file := filepath.Join(j.launcher.records.path(j.record.ID), usedFile)
+	if before, _ := os.ReadFile(file); string(before) == names.String() { // so it starts again on a full disk
+		return nil
+	}
+	return writeFile(file, []byte(names.String()), true)
 }
 
 // used are the ids of the volumes that an instance may have written to. An empty file means all of
@@ -248,12 +252,17 @@ func (j *job) fence(ctx context.Context, v payload.Volume, has func() (bool, err
 // takeVolumes fences the volumes of an instance before it starts. If that fails, the instance must
 // not start, because an earlier copy may still run.
 func (j *job) takeVolumes(ctx context.Context) error {
-	runs := sync.OnceValues(func() (bool, error) {
-		status, err := j.driver.Status(ctx, j.record.ID)
-		return status.Condition == driver.Running, err
-	})
+	status := sync.OnceValues(func() (driver.Status, error) { return j.driver.Status(ctx, j.record.ID) })
+	runs := func() (bool, error) {
+		now, err := status()
+		return now.Condition == driver.Running, err
+	}
 	for _, v := range j.record.Volumes {
-		if err := j.fence(ctx, v, runs); err != nil {
+		succeeded, err := j.succeed(ctx, v, status)
+		if err == nil && !succeeded {
+			err = j.fence(ctx, v, runs)
+		}
+		if err != nil {
 			return err
 		}
 	}
