@@ -149,6 +149,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		Trash:    n.trash,
 		Worker:   tasks,
 		Restored: tasks,
+		Mover:    n.mover(network, volumes, tasks),
 		Link:     n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
 		Secrets: client.Node{Transport: transport}.Secrets, SecretStore: n.secretStore(),
 		Login:       client.Node{Transport: transport}.Login,
@@ -198,6 +199,7 @@ func (n node) network() (*kernel.Node, error) {
 	}
 	if n.Config.Network.Isolated {
 		var err error
+		settings.MovePort = movePort(n.Config)
 		if settings.Control, err = n.control(); err != nil {
 			return nil, err
 		}

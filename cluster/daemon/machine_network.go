@@ -96,11 +96,15 @@ func (m *machineFirewall) follow(ctx context.Context) {
 	}
 }
 
-// portsToOpen returns network.open, and the ports of metrics and the web UI on the underlay.
+// portsToOpen returns network.open, and the ports of metrics, the web UI and moves on the underlay.
 // If network.open is empty, the operator manages the firewall.
 func portsToOpen(c config.Cluster) []string {
 	ports := slices.Clone(c.Network.Open)
-	for _, address := range []string{c.Scheduler.Metrics, c.Launcher.Metrics, c.Web.Listen} {
+	addresses := []string{c.Scheduler.Metrics, c.Launcher.Metrics, c.Web.Listen}
+	if !c.Network.Isolated {
+		addresses = append(addresses, ":"+strconv.Itoa(int(movePort(c))))
+	}
+	for _, address := range addresses {
 		listen, err := net.ResolveTCPAddr("tcp", address)
 		if len(ports) == 0 || err != nil || listen.Port == 0 || !servedOn(c.Network.Underlay, listen.IP) {
 			continue
