@@ -115,7 +115,7 @@ type Launcher struct {
 	ImageCacheMiB int64 `yaml:"image_cache_mib"`
 	// TCP port on which the node receives moves
 	MovePort int `yaml:"move_port,omitempty"`
-	// MiB per second that each move from the node may send, unless it has its own limit; 0 is no limit
+	// default limit of each move from the node, in MiB per second; 0 is none
 	MoveBandwidthMiB int64 `yaml:"move_bandwidth_mib,omitempty"`
 	// address of /metrics over HTTP; empty disables it
 	Metrics string `yaml:"metrics,omitempty"`

@@ -39,8 +39,8 @@ type extent struct{ start, end int64 }
 type blockSender struct {
 	out   *encoder
 	index *index
-	// The checksum is GMAC, which is several times as fast as SHA-256. Its key and its results never
-	// leave the node, so a tenant cannot construct a collision, and the nonce may repeat.
+	// The checksum is GMAC, which is several times as fast as SHA-256. Its key and its results
+	// never leave the node, so a tenant cannot construct a collision, and the nonce may repeat.
 	mac   cipher.AEAD
 	nonce [12]byte
 	files uint64 // counts the calls of send

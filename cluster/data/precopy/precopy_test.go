@@ -52,7 +52,11 @@ func open(t *testing.T, source, target string, options Options) *Copy {
 	return c
 }
 
-func run(t *testing.T, c *Copy, mode Mode) Result {
+type passer interface {
+	Pass(context.Context, Mode) (Result, error)
+}
+
+func run(t *testing.T, c passer, mode Mode) Result {
 	t.Helper()
 	result, err := c.Pass(t.Context(), mode)
 	require.NoError(t, err)
@@ -101,8 +105,9 @@ func wantSame(t *testing.T, source, target string) {
 const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" + "\x02\x00\x07\x00\x07\x00\x00\x00" +
 	"\x04\x00\x05\x00\xff\xff\xff\xff" + "\x10\x00\x07\x00\xff\xff\xff\xff" + "\x20\x00\x00\x00\xff\xff\xff\xff"
 
-func TestEverythingSurvives(t *testing.T) {
-	source, target := directories(t, t.TempDir())
+// fillWithEverything creates all kinds of files and metadata.
+func fillWithEverything(t *testing.T, source string) {
+	t.Helper()
 	at := func(name string) string { return filepath.Join(source, name) }
 	sparse, err := os.Create(at("sparse"))
 	require.NoError(t, err)
@@ -126,6 +131,11 @@ func TestEverythingSurvives(t *testing.T) {
 		unix.Mknod(at("d/socket"), unix.S_IFSOCK|0o600, 0),
 		os.Chtimes(at("d"), time.Unix(1, 2), time.Unix(3, 4)),
 	))
+}
+
+func TestEverythingSurvives(t *testing.T) {
+	source, target := directories(t, t.TempDir())
+	fillWithEverything(t, source)
 	age()
 	c := open(t, source, target, Options{})
 	run(t, c, Early)
@@ -136,7 +146,7 @@ func TestEverythingSurvives(t *testing.T) {
 		t.Errorf("the last pass: %+v, want %+v", result, want)
 	}
 	// A new file must not inherit the ACL of its directory's copy.
-	require.NoError(t, os.Chmod(at("d/plain"), 0o600))
+	require.NoError(t, os.Chmod(source+"/d/plain", 0o600))
 	c = open(t, source, target, Options{})
 	if result := run(t, c, Frozen); result.Copied != fileWork {
 		t.Errorf("an update for one file did the work %d", result.Copied)
@@ -145,7 +155,7 @@ func TestEverythingSurvives(t *testing.T) {
 	wantSame(t, source, target)
 
 	clone := filepath.Join(t.TempDir(), "files")
-	_, err = Clone(t.Context(), target, clone, Options{})
+	_, err := Clone(t.Context(), target, clone, Options{})
 	require.NoError(t, err)
 	wantSame(t, source, clone)
 	if info, err := statAt(unix.AT_FDCWD, clone+"/sparse"); err != nil || allocated(info) > 1<<20 {

@@ -13,7 +13,7 @@ const (
 )
 
 // unsynced is what a receiver has changed during a pass. It syncs those files one by one, because
-// syncfs also waits for the dirty data of all other tenants. It falls back to syncfs for many files.
+// syncfs also waits for the dirty data of all other tenants. For many files it uses syncfs.
 type unsynced struct {
 	files []int // duplicated descriptors
 	all   bool
