@@ -153,6 +153,10 @@ func limitsTable(c constants) string {
 	row("`VOLUME`s", count("imagearchive.MaxVolumes"))
 	row("labels, environment and other settings", size("imagearchive.MaxSettingsBytes"))
 
+	of = "a move"
+	row("instances, volumes and snapshots", count("controller/move.maxRows")+", of which "+count("controller/move.maxSnapshots")+" snapshots")
+	row("moves that a node sends at a time; further ones wait", count("controller/move.movesPerNode"))
+
 	of = "a registry login"
 	row("user name", count(".MaxLoginUser")+" bytes")
 	row("password or token", size(".MaxLoginPassword"))

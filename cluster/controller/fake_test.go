@@ -89,6 +89,8 @@ type fakeInstance struct {
 	payload.InstanceReport
 	want cluster.Desired
 	used []string // volumes that it has run with
+	// a move keeps it from running, although it is reported as active
+	sealed bool
 }
 
 type fakeAgent struct {
@@ -437,7 +439,7 @@ func (f *fakeCluster) changeVolume(node *fakeNode, o payload.VolumeOrder) payloa
 
 func (f *fakeCluster) checkOnlyCopy(node *fakeNode, id string) {
 	for _, other := range f.nodes {
-		if i := other.instances[id]; other != node && i != nil && i.State == cluster.Active {
+		if i := other.instances[id]; other != node && i != nil && i.State == cluster.Active && !i.sealed {
 			f.problems = append(f.problems, id+" runs on two nodes")
 		}
 	}

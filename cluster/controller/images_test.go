@@ -165,3 +165,15 @@ func TestUploadIsCompletedByAnother(t *testing.T) {
 		t.Errorf("%+v, %v; want an active image and a conflict", image, err)
 	}
 }
+
+func TestTargetOfAMoveGetsImagesWhileItReceives(t *testing.T) {
+	c, _ := withImages(t)
+	vm := cluster.Instance{ID: "i", Tenant: "red", Node: "n1", Image: &cluster.ImageContent{Digest: "sha256:1"}}
+	for phase, allowed := range map[cluster.MovePhase]bool{cluster.MoveCopying: true, cluster.MoveUndoing: false} {
+		m := cluster.Move{ID: "m", Tenant: "red", Instances: []string{vm.ID}, From: "n1", To: "n2", Attempt: "a", Phase: phase}
+		require.NoError(t, c.update(t.Context(), func(tx store.Tx) error { return errors.Join(state.Instances.Put(tx, vm), state.Moves.Put(tx, m)) }))
+		if _, err := c.OpenBlob(t.Context(), "n2", vm.Image.Digest); errors.Is(err, cluster.ErrPermission) == allowed {
+			t.Errorf("%s: the target got %v", phase, err)
+		}
+	}
+}

@@ -13,11 +13,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/failover"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/move"
+	"github.com/ciaocloud/ciao/cluster/controller/move/collect"
 	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -40,7 +43,8 @@ type world struct {
 	disks     cluster.Storage
 	// published ports are ports of the machines
 	sharedPorts bool
-	services    bool // their loop runs; without it, tests write their rows
+	services    bool        // their loop runs; without it, tests write their rows
+	tasks       task.Runner // if it is set, the loops of moves run
 	stop        func()
 	done        chan error
 	tenant      cluster.Tenant
@@ -101,12 +105,16 @@ func (w *world) lead() {
 	w.stop = cancel
 	r, done, services := w.r, w.done, w.services
 	w.c.Attach(w.fake)
-	env := loop.Env{Store: w.db, Logger: w.c.logger, Site: w.c.site, Overcommit: w.c.overcommit}
+	env := loop.Env{Store: w.db, Logger: w.c.logger, Site: w.c.site, Overcommit: w.c.overcommit, Tasks: w.tasks}
 	go func() {
 		var loops sync.WaitGroup
 		loops.Go(func() { _ = replacement.Run(ctx, env) }) // it fails only if the store closes
 		loops.Go(func() { _ = failover.Run(ctx, env) })
 		loops.Go(func() { _ = evacuation.Run(ctx, env) })
+		if env.Tasks != nil {
+			loops.Go(func() { _ = move.Run(ctx, env) })
+			loops.Go(func() { _ = collect.Run(ctx, env) })
+		}
 		if services {
 			loops.Go(func() { _ = service.Run(ctx, env) })
 		}

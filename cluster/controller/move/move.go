@@ -161,6 +161,9 @@ func end(tx store.Tx, m *cluster.Move) error {
 // blame records why a move or its attempt has failed.
 func blame(m *cluster.Move, err error) {
 	m.Reason, m.Cause = state.Clip(err.Error()), cluster.Cause(state.Clip(string(cluster.CauseOf(err))))
+	if m.Cause == "" && errors.Is(err, cluster.ErrNoCapacity) {
+		m.Cause = cluster.CauseFull
+	}
 	m.Progress, m.Left = cluster.CopyProgress{}, 0
 }
 

@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -22,6 +23,8 @@ const (
 	longestPause = 10 * time.Second
 	// installTries is how often a target may refuse MoveInstall before the move is rolled back.
 	installTries = 5
+	// patienceWithSource bounds the steps that resume or erase the source's copy.
+	patienceWithSource = 30 * time.Minute
 	// patienceWithTarget bounds the steps that only clean the target up.
 	patienceWithTarget = 30 * time.Second
 )
@@ -40,8 +43,10 @@ func (w worker) undo(ctx context.Context, m cluster.Move, failure error, refused
 
 // Reasons to leave a source to the collector.
 var (
-	errAway      = errors.New("the source has stayed disconnected")
-	errDisplaced = errors.New("an instance has failed over, so the source must not resume it")
+	errLeft      = errors.New("the source is left to the collector")
+	errAway      = fmt.Errorf("%w: it has stayed disconnected", errLeft)
+	errRefusing  = fmt.Errorf("%w: it keeps failing", errLeft)
+	errDisplaced = fmt.Errorf("%w: an instance has failed over, so the source must not resume it", errLeft)
 )
 
 // insist repeats a step until it succeeds. It calls failed after each failure, and stops with its
@@ -79,11 +84,13 @@ func displaced(r store.Reader, m cluster.Move) bool {
 	})
 }
 
-// tellSource repeats a step on the source. It returns errAway if the source stays disconnected.
+// tellSource repeats a step on the source. If that takes too long, the error is errLeft.
 func (w worker) tellSource(ctx context.Context, m cluster.Move, step task.MoveStep) error {
-	seen := time.Now()
+	begun, seen := time.Now(), time.Now()
 	return w.insist(ctx, m, m.From, task.Move{Step: step}, func(err error) error {
 		switch view := w.Store.Latest(); {
+		case time.Since(begun) >= w.scaled(patienceWithSource):
+			return errRefusing
 		case connected(view, m.From):
 			seen = time.Now()
 		case time.Since(seen) >= w.scaled(waitForNode), !state.Nodes.Has(view, m.From):
@@ -124,7 +131,7 @@ func (w worker) conclude(ctx context.Context, m cluster.Move, told error, change
 // release resumes the source and cleans the target. The move then gets a new attempt, or ends.
 func (w worker) release(ctx context.Context, m cluster.Move) error {
 	told := w.tellSource(ctx, m, task.MoveRelease)
-	if told != nil && !errors.Is(told, errAway) && !errors.Is(told, errDisplaced) {
+	if told != nil && !errors.Is(told, errLeft) {
 		return told
 	}
 	w.tellTarget(ctx, m, task.MoveDiscard)
@@ -215,7 +222,7 @@ func (w worker) drop(ctx context.Context, m cluster.Move) error {
 	switch {
 	case told == nil:
 		w.tellTarget(ctx, m, task.MoveForget)
-	case !errors.Is(told, errAway):
+	case !errors.Is(told, errLeft):
 		return told
 	}
 	return w.conclude(ctx, m, told, end)

@@ -104,8 +104,7 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 	s.company = r.companyOf(view, i)
 	s.leaving = i.Node != "" && r.node(i.Node).leaving()
 	if s.leaving {
-		_, moving := state.MoveOf(view, i.ID)
-		s.stays = moving || state.NoOtherNode(view, r.overcommit, i) != ""
+		s.stays = state.NoOtherNode(view, r.overcommit, i) != ""
 	}
 	if i.State == cluster.Scheduled {
 		s.ready, s.obstacle = r.readiness(view, i)

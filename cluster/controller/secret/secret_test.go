@@ -159,3 +159,17 @@ func TestSecretInUseIsNotDeleted(t *testing.T) {
 		})
 	}
 }
+
+func TestTargetOfAMoveGetsValuesWhileItReceives(t *testing.T) {
+	f := newFixture(t)
+	f.place(cluster.Instance{Desired: cluster.WantActive})
+	for phase, allowed := range map[cluster.MovePhase]bool{cluster.MoveCopying: true, cluster.MoveUndoing: false, cluster.MoveFailed: false} {
+		f.write(func(tx store.Tx) error {
+			return state.Moves.Put(tx, cluster.Move{ID: "m", Tenant: "red", Instances: []string{"i"}, From: "n1", To: "n2", Attempt: "a", Phase: phase})
+		})
+		_, target := f.Deliver(t.Context(), "n2", "i")
+		if _, other := f.Deliver(t.Context(), "n3", "i"); (target == nil) != allowed || !errors.Is(other, cluster.ErrPermission) {
+			t.Errorf("%s: the target got %v, and another node %v", phase, target, other)
+		}
+	}
+}

@@ -1,0 +1,246 @@
+package move
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// The loop is tested with the reconciler, in package controller.
+
+const tenant = "red"
+
+// id returns the id of the row with a name.
+func id(name string) string { return uuid.NewSHA1(uuid.Nil, []byte(name)).String() }
+
+// fixture has the nodes n1, n2 and n3, and the container db on n1 with the volume data.
+type fixture struct {
+	t  *testing.T
+	db *store.DB
+}
+
+func newFixture(t *testing.T) fixture {
+	db, err := memstore.Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	f := fixture{t, db}
+	f.write(func(tx store.Tx) error {
+		return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: tenant, Name: tenant}), state.Usages.Put(tx, state.UsageRow{Tenant: tenant}))
+	})
+	for n := 1; n <= 3; n++ {
+		f.node(n, func(*cluster.Node) {})
+	}
+	f.instance("db", nil)
+	f.volume("data", nil, "db")
+	return f
+}
+
+func (f fixture) write(change func(store.Tx) error) {
+	f.t.Helper()
+	_, err := f.db.Update(f.t.Context(), change)
+	require.NoError(f.t, err)
+}
+
+func put[T any](f fixture, table *store.Table[T], row T, change func(*T)) {
+	f.t.Helper()
+	if change != nil {
+		change(&row)
+	}
+	f.write(func(tx store.Tx) error { return table.Put(tx, row) })
+}
+
+func (f fixture) node(n int, change func(*cluster.Node)) {
+	name := fmt.Sprint("n", n)
+	put(f, state.Nodes, cluster.Node{
+		ID: id(name), Hostname: name, State: cluster.NodeReady, Roles: []cluster.NodeRole{cluster.Compute}, Kinds: []cluster.Kind{cluster.KindContainer},
+		Features: cluster.Features(), Capacity: cluster.Resources{CPU: 8000, MemoryMiB: 1000}, Underlay: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(n)})},
+	}, change)
+}
+
+func (f fixture) instance(name string, change func(*cluster.Instance)) {
+	put(f, state.Instances.Table, cluster.Instance{
+		ID: id(name), Name: name, Tenant: tenant, Kind: cluster.KindContainer, Node: id("n1"), Bound: true, State: cluster.Active, Desired: cluster.WantActive,
+		Spec: cluster.WorkloadSpec{Kind: cluster.KindContainer, Requirements: cluster.Requirements{MemoryMiB: 100}},
+	}, change)
+}
+
+func (f fixture) volume(name string, change func(*cluster.Volume), users ...string) {
+	v := cluster.Volume{ID: id(name), Name: name, Tenant: tenant, Node: id("n1"), Made: true, State: cluster.VolumeAttached, Content: cluster.ContentFiles}
+	var mounts []cluster.VolumeMount
+	for _, user := range users {
+		mounts = append(mounts, cluster.VolumeMount{Instance: id(user), Place: cluster.VolumePlace{Target: "/" + name, Shared: len(users) > 1}})
+	}
+	v.SetMounts(mounts)
+	put(f, state.Volumes.Table, v, change)
+}
+
+func (f fixture) snapshot(name, volume string, age time.Duration) {
+	put(f, state.Snapshots.Table, cluster.Snapshot{
+		ID: id(name), Name: name, Tenant: tenant, Node: id("n1"), State: cluster.CopyReady, Created: time.Now().Add(-age),
+		Subject: cluster.Subject{Volumes: []cluster.Volume{{ID: id(volume)}}},
+	}, nil)
+}
+
+func (f fixture) begin(request Request) (m cluster.Move, err error) {
+	_, err = f.db.Update(f.t.Context(), func(tx store.Tx) (err error) {
+		m, err = Begin(tx, cluster.Overcommit{CPU: 1, Memory: 1, Disk: 1}, request)
+		return err
+	})
+	return m, err
+}
+
+func TestCargoIsWhatMustShareANode(t *testing.T) {
+	f := newFixture(t)
+	together := func(i *cluster.Instance) { i.Spec.Requirements.Together = "group" }
+	f.instance("sharer", together)
+	f.instance("partner", together)
+	f.instance("member", func(i *cluster.Instance) { i.Service = id("app") })
+	f.instance("bystander", nil)
+	f.volume("data", nil, "db", "sharer")
+	f.volume("logs", nil, "partner")
+	f.volume("claimed", nil)
+	f.volume("pending-copy", func(v *cluster.Volume) { v.Source, v.Made = id("claimed"), false })
+	f.volume("finished-copy", func(v *cluster.Volume) { v.Source = id("claimed") })
+	f.snapshot("of-logs", "logs", 0)
+	f.snapshot("of-another", "finished-copy", 0)
+	app := cluster.Service{ID: id("app"), Name: "app", Tenant: tenant}
+	app.Current.Spec = cluster.WorkloadSpec{Kind: cluster.KindContainer, Volumes: []cluster.VolumeSpec{{Volume: "logs"}, {Volume: "claimed"}}}
+	put(f, state.Services.Table, app, nil)
+
+	var want []string
+	for _, name := range strings.Fields("db sharer partner member data logs claimed pending-copy of-logs") {
+		want = append(want, id(name))
+	}
+	slices.Sort(want)
+	for _, subject := range []string{"db", "member", "pending-copy"} {
+		c, err := gather(f.db.Latest(), id(subject), "")
+		if got := slices.Sorted(slices.Values(c.ids())); err != nil || !slices.Equal(got, want) {
+			t.Errorf("the cargo of %s is %v (%v), want %v", subject, got, err, want)
+		}
+	}
+}
+
+func TestLargestCargoIsCommittedAtOnce(t *testing.T) {
+	f := newFixture(t)
+	for n := range maxSnapshots + 2 {
+		f.snapshot(fmt.Sprint("s", n), "data", time.Duration(n)*time.Hour)
+	}
+	for n := range maxRows - maxSnapshots - 2 {
+		f.volume(fmt.Sprint("v", n), nil, "db")
+	}
+	m, err := f.begin(Request{Instance: id("db")})
+	require.NoError(t, err)
+	if len(m.Snapshots) != maxSnapshots || slices.Contains(m.Snapshots, id(fmt.Sprint("s", maxSnapshots))) || len(m.Warnings) != 2 {
+		t.Errorf("it takes %d snapshots, and warns %q; want the newest, and two warnings", len(m.Snapshots), m.Warnings)
+	}
+	s := session{move: m}
+	s.Store, s.id = f.db, m.ID
+	s.move, err = s.change(t.Context(), m, s.open)
+	require.NoError(t, err)
+	require.NoError(t, s.advance(t.Context(), func(tx store.Tx, m *cluster.Move, c cargo) error { return commit(tx, m, c, task.Result{}) }))
+	f.node(2, func(n *cluster.Node) { n.State = cluster.NodeMissing })
+	f.node(3, func(n *cluster.Node) { n.State = cluster.NodeMissing })
+	require.NoError(t, RollBackLost(t.Context(), f.db, m.To))
+	if back := slices.Collect(state.Snapshots.By(f.db.Latest(), state.ByNode, m.From)); len(back) != maxSnapshots+2 {
+		t.Errorf("after the rollback, the source has %d snapshots", len(back))
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	needs := func(change func(*cluster.Requirements)) func(fixture) {
+		return func(f fixture) { f.instance("db", func(i *cluster.Instance) { change(&i.Spec.Requirements) }) }
+	}
+	node := func(n int, change func(*cluster.Node)) func(fixture) { return func(f fixture) { f.node(n, change) } }
+	// other sends another instance to n2
+	other := func(change func(*cluster.Requirements)) func(fixture) {
+		return func(f fixture) {
+			needs(change)(f)
+			f.instance("other", func(i *cluster.Instance) { change(&i.Spec.Requirements) })
+			_, err := f.begin(Request{Instance: id("other"), To: id("n2")})
+			require.NoError(f.t, err)
+		}
+	}
+	for _, c := range []struct {
+		prepare func(fixture)
+		want    string
+		chosen  bool // without a target, it goes to n3
+	}{
+		{node(1, func(n *cluster.Node) { n.State = cluster.NodeMissing }), "node n1, which is not connected", false},
+		{node(1, func(n *cluster.Node) { n.Features = nil }), "node n1, which does not support moves; upgrade", false},
+		{node(2, func(n *cluster.Node) { n.Features = nil }), "n2 does not support moves; upgrade", true},
+		{node(2, func(n *cluster.Node) { n.Evacuated = true }), "`ciao restore n2`", true},
+		{node(2, func(n *cluster.Node) { n.Kinds = nil }), "unable to run its kind", true},
+		{node(2, func(n *cluster.Node) { n.Capacity.MemoryMiB = 99 }), "it needs 100 MiB of memory, and 99 MiB are free", true},
+		{other(func(r *cluster.Requirements) { r.MemoryMiB = 600 }), "and 400 MiB are free", true},
+		{other(func(r *cluster.Requirements) { r.Spread = "apart" }), "with another instance of its group", true},
+		{needs(func(r *cluster.Requirements) { r.Labels = map[string]string{"gpu": "yes"} }), "without the wanted labels", false},
+		{needs(func(r *cluster.Requirements) { r.Node = id("n1") }), "instance db requires node n1; to move it, remove", false},
+		{func(f fixture) { f.instance("db", func(i *cluster.Instance) { i.Spec.OnExit = cluster.RunOnce }) }, "runs only once", false},
+		{func(f fixture) { _, _ = f.begin(Request{Volume: id("data")}) }, "already part of move", false},
+		{func(f fixture) {
+			for n := range maxRows {
+				f.volume(fmt.Sprint("v", n), nil, "db")
+			}
+		}, "more than one move can take", false},
+	} {
+		f := newFixture(t)
+		c.prepare(f)
+		if _, err := f.begin(Request{Instance: id("db"), To: id("n2")}); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("the error is %v, want one with %q", err, c.want)
+		}
+		if m, err := f.begin(Request{Instance: id("db")}); c.chosen != (err == nil) || c.chosen && m.To != id("n3") {
+			t.Errorf("%s: without a target, it goes to %q (%v)", c.want, m.To, err)
+		}
+	}
+}
+
+func TestNodeSendsTwoMovesAtATime(t *testing.T) {
+	at := func(n int) time.Time { return time.Unix(int64(n), 0) }
+	var got []string
+	for _, m := range admit([]cluster.Move{
+		{ID: "third", From: "a", Created: at(2)},
+		{ID: "oldest", From: "a", Created: at(1)},
+		{ID: "retried", From: "a", Created: at(3), Attempts: 1},
+		{ID: "committed", From: "a", Created: at(4), Attempts: 1, Phase: cluster.MoveCommitted},
+		{ID: "elsewhere", From: "b", Created: at(5)},
+	}) {
+		got = append(got, m.ID)
+	}
+	if want := "retried committed oldest elsewhere"; strings.Join(got, " ") != want {
+		t.Errorf("admitted %q, want %s", got, want)
+	}
+}
+
+func TestRestoredStoreReleasesNoUndecidedAttempt(t *testing.T) {
+	for _, phase := range []cluster.MovePhase{cluster.MovePending, cluster.MoveCopying, cluster.MoveFinishing} {
+		if m := (cluster.Move{Phase: phase, Attempt: "a"}); plan(m, true) != disown || plan(m, false) != undo {
+			t.Errorf("%s: the plan is %d in a restored store, and %d otherwise", phase, plan(m, true), plan(m, false))
+		}
+	}
+}
+
+func TestEvacuationKeepsItsFailedMoves(t *testing.T) {
+	now := time.Now()
+	old := now.Add(-keepFinished)
+	ids, due := expired([]cluster.Move{
+		{ID: "listed", From: "evacuated", Evacuation: true, Phase: cluster.MoveFailed, Finished: old},
+		{ID: "over", From: "restored", Evacuation: true, Phase: cluster.MoveFailed, Finished: old},
+		{ID: "recent", Phase: cluster.MoveDone, Finished: old.Add(time.Minute)},
+	}, func(node string) bool { return node == "evacuated" }, now)
+	if !slices.Equal(ids, []string{"over"}) || !due.Equal(now.Add(time.Minute)) {
+		t.Errorf("%v expire, and the next in %s", ids, due.Sub(now))
+	}
+}
