@@ -156,13 +156,14 @@ func (r *remoteReplica) sendFile(file outgoing) error {
 		return err
 	}
 	sent, sums := record{form: formOther, pass: r.sender.passes, version: versionOf(file.listed)}, address(0)
-	if isLarge(&from.info) {
+	switch {
+	case !isLarge(&from.info):
+	case r.index.load(file.at).form == formPatchable:
 		sent.form, sums = formPatchable, file.at
-		if r.index.load(file.at).form == formPatchable {
-			file.flags |= flagPatch
-		} else {
-			r.index.empty(sums)
-		}
+		file.flags |= flagPatch
+	case r.mode == Early: // only a later pass needs the sums
+		sent.form, sums = formPatchable, file.at
+		r.index.empty(sums)
 	}
 	r.begin(opFile, file.as)
 	r.out.numbers(file.flags, int64(kind(&from.info)))

@@ -184,20 +184,24 @@ func TestHolesAreNotRead(t *testing.T) {
 }
 
 func TestMappedWritesArrive(t *testing.T) {
-	source, target := directories(t, t.TempDir())
-	require.NoError(t, os.WriteFile(source+"/file", make([]byte, largeFile), 0o600))
-	file, err := os.OpenFile(source+"/file", os.O_RDWR, 0)
-	require.NoError(t, err)
-	defer file.Close()
-	page, err := unix.Mmap(fd(file), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-	require.NoError(t, err)
-	defer unix.Munmap(page)
-	s, _ := connect(t, source, target, Options{}, Options{})
-	for _, mode := range []Mode{Early, Early, Frozen} {
-		page[0]++
-		age()
-		run(t, s, mode)
-		wantSame(t, source, target)
+	tracked, _ := directories(t, t.TempDir())
+	untracked, _ := require.Disk(t, 1<<20) // on tmpfs, they do not change the ctime
+	for _, source := range []string{tracked, untracked} {
+		require.NoError(t, errors.Join(os.WriteFile(source+"/file", make([]byte, largeFile), 0o600), os.Link(source+"/file", source+"/link")))
+		file, err := os.OpenFile(source+"/file", os.O_RDWR, 0)
+		require.NoError(t, err)
+		defer file.Close()
+		page, err := unix.Mmap(fd(file), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		require.NoError(t, err)
+		defer unix.Munmap(page)
+		target := t.TempDir() + "/files"
+		s, _ := connect(t, source, target, Options{}, Options{})
+		for _, mode := range []Mode{Early, Early, Frozen} {
+			page[0]++
+			age()
+			run(t, s, mode)
+			wantSame(t, source, target)
+		}
 	}
 }
 
