@@ -83,6 +83,12 @@ var least = map[string]Level{
 	"rollback-instance": Member,
 	"rollback-volume":   Member,
 
+	// Moves
+	"list-moves":  Viewer,
+	"get-move":    Viewer,
+	"create-move": Operator,
+	"cancel-move": Operator,
+
 	// Images
 	"list-images":    Viewer,
 	"get-image":      Viewer,

@@ -25,6 +25,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		Outage: outage, Attention: concern,
 		KeptFor: s.keptFor(s.instanceOutlook(i)),
 		Restore: controller.RestoreOf(cases, i),
+		Move:    controller.MoveOf(cases, i.ID),
 		ID:      i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),
 		Network: i.Network, DNSName: i.DNSName, SecurityGroups: i.Spec.SecurityGroups,

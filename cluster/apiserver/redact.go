@@ -27,6 +27,12 @@ func redactBody(ctx huma.Context, _ string, body any) (any, error) {
 // redactFor returns a value of package api as the caller may see it. It does not modify the value,
 // whose slices may be the store's.
 func redactFor(ctx context.Context, value any) any {
+	switch value := value.(type) {
+	case api.Move:
+		return redactMove(ctx, value)
+	case api.List[api.Move]:
+		return redactList(value, func(m api.Move) api.Move { return redactMove(ctx, m) })
+	}
 	if !restricted(ctx) {
 		return value
 	}

@@ -37,7 +37,7 @@ var expected = map[string]string{
 		POST /caller/second-factor, POST /caller/second-factor/enrolments, POST /caller/second-factor/recovery-codes, POST /caller/second-factor/disable`,
 	"viewer": `GET /instances, GET /instances/{}, GET /instances/{}/traces, GET /instances/{}/history,
 		GET /instances/{}/explanation,
-		GET /snapshots, GET /snapshots/{}, GET /restores, GET /restores/{},
+		GET /snapshots, GET /snapshots/{}, GET /restores, GET /restores/{}, GET /moves, GET /moves/{},
 		GET /usage, GET /summary, GET /status, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
 		GET /repositories, GET /repositories/{}, GET /backups, GET /backups/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
@@ -77,6 +77,7 @@ var expected = map[string]string{
 		GET /nodes/{}/history, POST /tenants, PATCH /tenants/{}, DELETE /tenants/{}, PUT /tenants/{}/quota,
 		POST /pools, PATCH /pools/{}, DELETE /pools/{}, DELETE /events, GET /certificates, POST /certificates,
 		GET /certificates/{}, POST /certificates/revoke, GET /tokens, POST /tokens, GET /tokens/{},
+		POST /moves, POST /moves/{}/cancel,
 		PATCH /ingress, GET /controllers, POST /controllers, GET /controllers/{}, DELETE /controllers/{},
 		DELETE /tokens/{}, GET /store/snapshot, POST /store/settle, DELETE /tenants/{}/events`,
 }
@@ -359,12 +360,14 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 		})
 	})
 	snapshot, restore, repository, backup := uuid.NewString(), uuid.NewString(), uuid.NewString(), uuid.NewString()
+	move := uuid.NewString()
 	a.Change(func(tx store.Tx) error { // failed hooks quote their output
 		now, failed := time.Now(), cluster.CopyFailed
 		run := cluster.BackupRun{Number: 1, Started: now, Finished: now, Result: cluster.BackupFailed, Missed: []string{"instance web: " + password}}
 		return errors.Join(
 			state.Snapshots.Add(tx, cluster.Snapshot{ID: snapshot, Name: "web", Tenant: tenant, State: failed, Reason: password, Created: now}),
 			state.Restores.Add(tx, cluster.Restore{ID: restore, Tenant: tenant, State: failed, Reason: password, Created: now, Finished: now}),
+			state.Moves.Add(tx, cluster.Move{ID: move, Tenant: tenant, Phase: cluster.MoveDone, Warnings: []string{password}, Created: now, Finished: now}),
 			state.Repositories.Add(tx, cluster.Repository{ID: repository, Name: "web", Tenant: tenant, State: cluster.CopyReady, Run: run, Created: now}),
 			state.Backups.Add(tx, cluster.Backup{ID: backup, Name: "web", Tenant: tenant, Repository: repository, State: failed, Reason: password, Created: now}))
 	})
@@ -374,6 +377,7 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 
 		"snapshots":    snapshot,
 		"restores":     restore,
+		"moves":        move,
 		"repositories": repository,
 		"backups":      backup,
 		"deletions":    deletion,
@@ -454,8 +458,8 @@ func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 			}
 		}
 		want := []string{
-			"/backups", "/backups/{}", "/events", "/instances", "/instances/{}", "/instances/{}/explanation", "/repositories", "/repositories/{}",
-			"/restores", "/restores/{}", "/snapshots", "/snapshots/{}", "/status", "/workloads", "/workloads/{}",
+			"/backups", "/backups/{}", "/events", "/instances", "/instances/{}", "/instances/{}/explanation", "/moves", "/moves/{}",
+			"/repositories", "/repositories/{}", "/restores", "/restores/{}", "/snapshots", "/snapshots/{}", "/status", "/workloads", "/workloads/{}",
 		}
 		if !slices.Equal(holding, want) {
 			t.Errorf("members read the password at %v, want %v", holding, want)

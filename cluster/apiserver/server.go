@@ -260,6 +260,7 @@ func (s *Server) register(to audiences) {
 	s.registerVolumes(to)
 	s.registerSnapshots(to)
 	s.registerDeletions(to)
+	s.registerMoves(to)
 	s.registerSSHKeys(to)
 	s.registerExternalIPs(to)
 	s.registerSecurityGroups(to)

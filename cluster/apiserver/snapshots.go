@@ -28,15 +28,15 @@ func (s *Server) registerSnapshots(to audiences) {
 	const tag = "snapshots"
 	cases := controller.Of(s.config.Controller, state.Snapshots)
 	handle(s, to.oneTenant, operation("create-snapshot", http.MethodPost, "/snapshots", "Take a snapshot of an instance or a volume", tag), s.createSnapshot)
-	handle(s, to.tenants, operation("list-snapshots", http.MethodGet, "/snapshots", "List the tenant's snapshots", tag), listing(cases.List, snapshotOf))
+	handle(s, to.tenants, operation("list-snapshots", http.MethodGet, "/snapshots", "List the tenant's snapshots", tag), listing(cases.List, s.snapshotOf))
 	// The operation id get-snapshot is taken by the store's backup.
-	handleThing(s, to.tenants, operation("get-data-snapshot", http.MethodGet, "/snapshots/{ref}", "Show one snapshot", tag), finding(cases.Get), snapshotOf)
+	handleThing(s, to.tenants, operation("get-data-snapshot", http.MethodGet, "/snapshots/{ref}", "Show one snapshot", tag), finding(cases.Get), s.snapshotOf)
 	handleEmpty(s, to.tenants, operation("delete-snapshot", http.MethodDelete, "/snapshots/{ref}", "Delete a snapshot, or cancel an unfinished one", tag),
 		func(ctx context.Context, in *changeOfTenant) error {
 			_, err := cases.Change(ctx, scopeOf(ctx), in.Ref, in.match(), snapshot.Delete)
 			return err
 		})
-	watchAs(s, api.ChangeSnapshot, snapshotOf)
+	watchAs(s, api.ChangeSnapshot, s.snapshotOf)
 
 	serveReads(s, to, controller.Of(s.config.Controller, state.Restores), s.restoreOf)
 	handle(s, to.tenants, action("rollback-instance", "/instances/{ref}/rollback", "Replace an instance's data by that of a snapshot or backup", "instances"),
@@ -51,7 +51,7 @@ func (s *Server) createSnapshot(ctx context.Context, in *creation[api.CreateSnap
 		created, err = snapshot.Create(tx, s.config.Controller.Site(), scopeOf(ctx), snapshot.Request(in.Body))
 		return err
 	})
-	return snapshotOf(created), err
+	return s.snapshotOf(created), err
 }
 
 func rollingBack[T any](s *Server, noun *state.Owned[T], target func(store.Reader, T) copies.Target) func(context.Context, *rollback) (api.Restore, error) {
@@ -83,26 +83,27 @@ func (s *Server) restoreInstance(ctx context.Context, body api.CreateInstances) 
 	return api.List[api.Instance]{Items: []api.Instance{shown}}, err
 }
 
-func snapshotOf(s cluster.Snapshot) api.Snapshot {
-	kind, id, name := s.Subject.Identify()
+func (s *Server) snapshotOf(row cluster.Snapshot) api.Snapshot {
+	kind, id, name := row.Subject.Identify()
 	return api.Snapshot{
-		ID:          s.ID,
-		Name:        s.Name,
-		Tenant:      s.Tenant,
-		State:       s.State,
-		Reason:      s.Reason,
-		Progress:    s.Progress,
+		ID:          row.ID,
+		Name:        row.Name,
+		Tenant:      row.Tenant,
+		State:       row.State,
+		Reason:      row.Reason,
+		Progress:    row.Progress,
 		SubjectKind: kind,
 		SubjectID:   id,
 		SubjectName: name,
-		Parts:       list(s.Parts),
-		SizeMiB:     s.SizeMiB,
-		Node:        s.Node,
-		Pause:       s.Pause,
-		Warnings:    s.Warnings,
-		Created:     s.Created,
-		Taken:       s.Taken,
-		Attention:   attention.Snapshot(s),
+		Parts:       list(row.Parts),
+		SizeMiB:     row.SizeMiB,
+		Node:        row.Node,
+		Move:        controller.MoveOf(s.config.Controller, row.ID),
+		Pause:       row.Pause,
+		Warnings:    row.Warnings,
+		Created:     row.Created,
+		Taken:       row.Taken,
+		Attention:   attention.Snapshot(row),
 	}
 }
 

@@ -98,6 +98,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		KeptFor:     s.keptFor(s.volumeOutlook(v)),
 		Reason:      v.Reason,
 		Restore:     v.Restoring,
+		Move:        controller.MoveOf(s.config.Controller, v.ID),
 		Created:     v.Created,
 
 		BackedUp:  s.config.Backups.BackedUp(v),

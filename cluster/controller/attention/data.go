@@ -94,3 +94,14 @@ func Snapshot(s cluster.Snapshot) *cluster.Concern {
 	}
 	return nil
 }
+
+// moveConcernFor is how long a failed move needs attention.
+const moveConcernFor = time.Hour
+
+// Move decides about a move. repeated says that its subject has had a later one.
+func Move(m cluster.Move, repeated bool, now time.Time) *cluster.Concern {
+	if m.Phase != cluster.MoveFailed || repeated || now.Sub(m.Finished) >= moveConcernFor {
+		return nil
+	}
+	return concern(cluster.Warning, cluster.CauseFailed, "it has failed", m.Reason, m.Finished, step("Remove the cause, and repeat the move", "show", "move", m.ID))
+}

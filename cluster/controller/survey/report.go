@@ -34,7 +34,7 @@ type Entry struct {
 // kinds orders entries of one severity: likely causes come before their effects.
 var kinds = []string{
 	"cluster", "controller", "node", "ingress", "subnet", "restore", "service", "route",
-	"project", "instance", "job", "external-ip", "volume", "repository", "snapshot", "quota",
+	"project", "instance", "job", "external-ip", "volume", "repository", "snapshot", "move", "quota",
 }
 
 // Machines is what only the running controller knows. Only the operator's report uses it.
@@ -73,6 +73,7 @@ func (s Survey) Report(scope string, machines Machines) Report {
 	if scope == state.Operator {
 		r.addMachines(machines)
 		r.addControllers()
+		r.addMoves()
 	}
 	sorting.SortStable(r.Entries, func(a, b Entry) int {
 		if order := cmp.Or(b.Rank()-a.Rank(), slices.Index(kinds, a.Kind)-slices.Index(kinds, b.Kind)); order != 0 {
@@ -242,4 +243,11 @@ func (r *reporter) addControllers() {
 		r.add(Entry{Kind: "controller", ID: c.Node, Name: cmp.Or(n.Hostname, c.Node), Concern: attention.Controller(c, n, all)})
 	}
 	r.add(Entry{Kind: "controller", Concern: attention.Quorum(all)})
+}
+
+// addMoves is for operators only, because a failed move has left the tenant's data where it was.
+func (r *reporter) addMoves() {
+	for m := range state.Moves.All(r.Store) {
+		r.fold(Entry{Kind: "move", ID: m.ID, Name: m.Name, Tenant: m.Tenant, Concern: r.Move(m)})
+	}
 }

@@ -173,3 +173,14 @@ func (s Survey) isMissing(node string) bool {
 func (s Survey) Repository(r cluster.Repository) *cluster.Concern {
 	return attention.Repository(r, backup.Overdue(r, s.Now))
 }
+
+// Move returns the concern of a move.
+func (s Survey) Move(m cluster.Move) *cluster.Concern {
+	repeated := false
+	if m.Phase == cluster.MoveFailed {
+		for other := range state.Moves.By(s.Store, state.ByOriginal, m.Subject) {
+			repeated = repeated || other.Created.After(m.Created)
+		}
+	}
+	return attention.Move(m, repeated, s.Now)
+}
