@@ -27,6 +27,11 @@ func (s *session) completeAll(n namer) cli.BashCompleteFunc {
 	return func(run *cli.Context) { s.offer(run, n, run.Args().Slice()) }
 }
 
+// ofOperator completes a noun for a command that takes the operator's certificate.
+type ofOperator struct{ resource }
+
+func (ofOperator) asOperator() bool { return true }
+
 // offer prints the names that the cluster knows, but for those that were given. Without a cluster
 // there are none, and no error disturbs the line.
 func (s *session) offer(run *cli.Context, n namer, given []string) {
@@ -78,7 +83,18 @@ func (s *session) values() map[string]cli.BashCompleteFunc {
 		"visibility": terminal.Words(string(cluster.Private), string(cluster.Public), string(cluster.Internal)),
 	}
 	for _, n := range entries() {
-		values[n.Singular()] = func(run *cli.Context) { s.offer(run, n, nil) }
+		values[n.Singular()] = func(run *cli.Context) {
+			if run.Command.Name == "move" {
+				s.offer(run, ofOperator{n}, nil)
+			} else {
+				s.offer(run, n, nil)
+			}
+		}
+	}
+	values["to"] = func(run *cli.Context) {
+		if run.Command.Name == "move" {
+			s.offer(run, nodes, nil)
+		}
 	}
 	delete(values, "controller") // that flag takes an address
 	return values

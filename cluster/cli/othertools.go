@@ -9,6 +9,8 @@ import (
 
 const interactive = "`ciao exec -it` in an instance: `ciao run` has no input"
 
+const migratesLive = "the command without it: a VM migrates live by default"
+
 // hints complete flags, and help people who know Docker, Kubernetes, Nomad or Incus.
 func (s *session) hints() terminal.Hints {
 	hints := terminal.Hints{Values: s.values(), Command: otherTools().Meant, Verbatim: s.verbatim, Flags: map[string]string{
@@ -19,6 +21,8 @@ func (s *session) hints() terminal.Hints {
 		"run -e": "--env", "run -m": "--memory-mib", "run --rm": "the command without it: it always deletes its instance",
 		"run -i": interactive, "run -t": interactive, "run -d": "`ciao create instance`", "job --instances": "--count", "job --cron": "--schedule",
 		"service --replicas": "--count", "service --instances": "--count", "image --id": "the image's name, also in workload files: ciao chooses the id", "instance --workload": "the workload as the argument",
+		"move --target": "--to", "move --node": "--to", "move --live": migratesLive, "move --online": migratesLive, "move --with-local-disks": "the command without it: disks always move",
+		"move --stateless": "--restart", "move --bwlimit": "--bandwidth",
 		"volume --description": "a telling --name: volumes have no description",
 	}}
 	addComposeHints(hints.Flags)

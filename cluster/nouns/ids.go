@@ -13,7 +13,9 @@ import (
 
 // referringColumns hold ids, or sentences with ids. Other columns are never rewritten: "id" is
 // wanted as it is, and so is text that users wrote, such as labels and commands.
-var referringColumns = []string{"copy of", "instance", "message", "node", "placement", "reason", "refused by", "replaces", "shared by", "tenant"}
+var referringColumns = []string{
+	"copy of", "from node", "includes", "instance", "message", "node", "placement", "reason", "refused by", "replaces", "shared by", "tenant", "to node",
+}
 
 // Refers reports whether a column holds ids that people should see as names.
 func Refers(title string) bool { return slices.Contains(referringColumns, title) }

@@ -16,12 +16,12 @@ var Instances = Noun[api.Instance]{
 	Name:    func(i api.Instance) string { return i.Name },
 	Tenant:  func(i api.Instance) string { return i.Tenant },
 	Columns: "name, state, kind, workload, addresses, age, id, reason",
-	Details: "id, name, tenant, workload, kind, state, ready, health, desired, reason, restarts, exit code, node, placement, refused by, addresses, " +
+	Details: "id, name, tenant, workload, kind, state, ready, health, desired, reason, restarts, exit code, node, move, placement, refused by, addresses, " +
 		"external ips, mac, subnet, replaces, ssh, ports, security groups, labels, vcpus, memory, disk, resize, generation, created, age, changed",
-	Optional: "security groups",
+	Optional: "move, security groups",
 	Values: map[string]func(api.Instance) string{
 		"placement":  func(i api.Instance) string { return i.Explanation },
-		"reason":     func(i api.Instance) string { return reasonOr(InstanceReason(i), i.Attention) },
+		"reason":     func(i api.Instance) string { return orMoving(reasonOr(InstanceReason(i), i.Attention), i.Move) },
 		"refused by": func(i api.Instance) string { return Refusals(i.Refusals) },
 		"ssh":        func(i api.Instance) string { return SSHCommand(i.SSH) },
 		"ports":      func(i api.Instance) string { return PublishedPorts(i.Ports) },
@@ -136,11 +136,11 @@ var Volumes = Noun[api.Volume]{
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
 	Columns: "name, state, size, content, instance, target, age, id, reason",
 	Details: "name, state, size, growing, no backup, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, " +
-		"copy of, node, project, directory, backed up, tenant, created, id, reason",
-	Optional: "backed up",
+		"copy of, node, move, project, directory, backed up, tenant, created, id, reason",
+	Optional: "move, backed up",
 	Extra:    "backed up",
 	Values: map[string]func(api.Volume) string{
-		"reason":   func(v api.Volume) string { return reasonOr(v.Reason, v.Attention) },
+		"reason":   func(v api.Volume) string { return orMoving(reasonOr(v.Reason, v.Attention), v.Move) },
 		"size":     func(v api.Volume) string { return Size(v.SizeMiB << 20) },
 		"instance": func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Instance }) },
 		"target":   func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Target }) },

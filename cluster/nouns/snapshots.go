@@ -20,18 +20,14 @@ var Snapshots = Noun[api.Snapshot]{
 		return cmp.Or(compareNames(a.SubjectName, b.SubjectName), a.Created.Compare(b.Created), compareNames(a.Name, b.Name))
 	},
 	Columns:  "name, state, of, size, age, id, reason",
-	Details:  "name, state, of, parts, size, taken, pause, progress, warnings, node, tenant, created, id, reason",
-	Optional: "pause, progress, warnings",
+	Details:  "name, state, of, parts, size, taken, pause, progress, warnings, node, move, tenant, created, id, reason",
+	Optional: "pause, progress, warnings, move",
 	Values: map[string]func(api.Snapshot) string{
-		"of":    func(s api.Snapshot) string { return s.SubjectKind + " " + cmp.Or(s.SubjectName, s.SubjectID) },
-		"parts": func(s api.Snapshot) string { return partNames(s.Parts) },
-		"size":  func(s api.Snapshot) string { return Size(s.SizeMiB << 20) },
-		"pause": func(s api.Snapshot) string {
-			if s.Pause == 0 {
-				return ""
-			}
-			return max(time.Millisecond, time.Duration(s.Pause).Round(time.Millisecond)).String()
-		},
+		"of":       func(s api.Snapshot) string { return s.SubjectKind + " " + cmp.Or(s.SubjectName, s.SubjectID) },
+		"parts":    func(s api.Snapshot) string { return partNames(s.Parts) },
+		"size":     func(s api.Snapshot) string { return Size(s.SizeMiB << 20) },
+		"pause":    func(s api.Snapshot) string { return pauseText(s.Pause) },
+		"reason":   func(s api.Snapshot) string { return orMoving(s.Reason, s.Move) },
 		"progress": func(s api.Snapshot) string { return ProgressText(s.Progress) },
 		"warnings": func(s api.Snapshot) string { return strings.Join(s.Warnings, "; ") },
 		"age":      func(s api.Snapshot) string { return Age(s.Created) },
@@ -74,6 +70,13 @@ func ProgressText(p cluster.CopyProgress) string {
 		return p.Step + ", " + Size(p.Done)
 	}
 	return p.Step
+}
+
+func pauseText(pause cluster.Duration) string {
+	if pause == 0 {
+		return ""
+	}
+	return max(time.Millisecond, time.Duration(pause).Round(time.Millisecond)).String()
 }
 
 // PartName names a part of a copy as --part takes it.

@@ -1,5 +1,5 @@
-// Package othertools finds the ciao command for a command line of Docker, Kubernetes, Nomad or
-// Incus.
+// Package othertools finds the ciao command for a command line of Docker, Kubernetes, Nomad,
+// Incus, Proxmox or virsh.
 package othertools
 
 import (
@@ -73,6 +73,9 @@ func (d Dictionary) Meant(words []string) (use string, sure bool) {
 			return use + terminal.Quote(rest[0]), true
 		}
 	}
+	if first == "migrate" || first == "mv" || first == "relocate" {
+		return meantByMigrate(rest), true
+	}
 	if resource := d.Resource(first); resource != "" { // docker volume rm data; virsh pools
 		if len(rest) == 0 {
 			return sentence("list", resource, nil), true
@@ -105,6 +108,19 @@ func (d Dictionary) Meant(words []string) (use string, sure bool) {
 		verb = "show" // kubectl get web
 	}
 	return sentence(verb, "instance", rest), otherVerbs[first] != first && !slices.Contains(ambiguousVerbs, first)
+}
+
+// meantByMigrate answers Proxmox's `migrate VM NODE` and virsh's `migrate DOMAIN URI`.
+func meantByMigrate(words []string) string {
+	instance, node := "INSTANCE", "NODE"
+	names := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return strings.HasPrefix(word, "-") })
+	if len(names) > 0 {
+		instance = terminal.Quote(names[0])
+	}
+	if len(names) > 1 && !strings.Contains(names[1], ":") {
+		node = terminal.Quote(names[1])
+	}
+	return "move " + instance + " --to " + node
 }
 
 // meantByRun answers `ciao run WORD`, where the word is not a daemon.
