@@ -18,7 +18,13 @@ var snapshotPages = nounPages[api.Snapshot]{
 	about:    "A snapshot is a copy of an instance's or a volume's data at one instant. Take one on the page of a volume, or on an instance's tab Data.",
 	columns:  "name, state, of, size, age",
 	progress: func(s api.Snapshot) cluster.CopyProgress { return s.Progress },
-	buttons:  func(r *request, s api.Snapshot) []button { return copyOfSnapshot(s).buttons(r) },
+	watch:    []string{api.ChangeMove},
+	buttons: func(r *request, s api.Snapshot) []button {
+		if s.State != cluster.CopyReady {
+			return nil
+		}
+		return append(copyOfSnapshot(s).buttons(r), moveButton(r, "snapshots", s.ID, s.Node, s.Move)...)
+	},
 }
 
 var backupPages = nounPages[api.Backup]{

@@ -42,13 +42,16 @@ var functions = template.FuncMap{
 	"decimal":  decimal,
 	"script":   func(name string) bool { return strings.HasSuffix(name, ".js") },
 	"tone":     func(state any) string { return tone(fmt.Sprint(state)) },
+
+	"moveProgress": nouns.MoveProgress,
 }
 
 // tones sorts the states of all nouns into five signs with their colours. The default is idle.
 var tones = map[string][]string{
-	"good": {"ok", "succeeded", "active", "ready", "attached", "mapped", "available", "serving", "up", "leading"},
+	"good": {"ok", "succeeded", "active", "ready", "attached", "mapped", "available", "serving", "up", "leading", "done"},
 	"busy": {"running", "pending", "scheduled", "starting", "stopping", "deleting", "creating", "attaching", "detaching",
-		"uploading", "mapping", "unmapping", "invited", "info", "updating", "waiting", "restoring", "verifying", "demoting"},
+		"uploading", "mapping", "unmapping", "invited", "info", "updating", "waiting", "restoring", "verifying", "demoting",
+		"copying", "finishing", "committed", "undoing"},
 	"warn": {"disabled", "full", "maintenance", "warning", "exited", "degraded", "paused", "rolling-back", "partial", "overdue"},
 	"bad":  {"failed", "missing", "lost", "error", "expired", "revoked", "refused", "damaged", "down"},
 }

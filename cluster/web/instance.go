@@ -79,6 +79,7 @@ type instanceData struct {
 	KeptFor    string       // after a deletion; empty if it is not kept
 	Resize     string       // the status of its last resize
 	Restore    *api.Restore // that it waits for
+	Move       *api.Move
 	Discarded  *api.Event
 	Attachable []api.Volume
 	Usage      usageCharts
@@ -105,6 +106,7 @@ func showInstance(r *request) (page, error) {
 		LocalData: localData[head.LocalData],
 		Resize:    nouns.Instances.Values["resize"](head.Instance),
 		Restore:   r.awaitedRestore(head.Restore),
+		Move:      r.unfinishedMove(head.Move),
 
 		CheckOutput:   explanation.CheckOutput,
 		ServiceAction: nouns.ServiceAction(explanation),
@@ -136,7 +138,7 @@ func showInstance(r *request) (page, error) {
 		data.Refusals = append(data.Refusals, cluster.Refusal{Node: cmp.Or(names[refusal.Node], "a node"), Reason: refusal.Reason})
 	}
 	p.template, p.Command, p.Data = "instance.html", r.command("show", "instance", head.Name), data
-	p.watch = append(p.watch, api.ChangeVolume, api.ChangeExternalIP, api.ChangeRestore, "service")
+	p.watch = append(p.watch, api.ChangeVolume, api.ChangeExternalIP, api.ChangeRestore, api.ChangeMove, "service")
 	return p, nil
 }
 

@@ -104,6 +104,7 @@ type nodeData struct {
 	Usage     usageCharts
 	Staying   []stayRow
 	Unlisted  int // further instances that stay
+	Moves     []nodeMove
 	Instances []instanceRow
 	Pager     pager
 	Events    []eventRow
@@ -128,6 +129,9 @@ func showNode(r *request) (page, error) {
 	data.Instances, data.Pager = r.instanceRows(found.Items), r.pager(len(found.Items), found.Total)
 	data.Staying = r.staying(node.Staying[:min(len(node.Staying), pageSize)])
 	data.Unlisted = len(node.Staying) - len(data.Staying)
+	if data.Moves, err = r.movesOf(node.ID); err != nil {
+		return page{}, err
+	}
 	events, err := r.Client.LatestEvents(ctx, client.EventFilter{Node: node.ID}, "", "", maxRecentEvents)
 	data.Events = r.eventRows(events.Items)
 	return page{
@@ -136,7 +140,7 @@ func showNode(r *request) (page, error) {
 		Crumbs:   nodeCrumbs,
 		Command:  r.command("show", "node", data.Node.Ref),
 		Data:     data,
-		watch:    []string{api.ChangeNode, api.ChangeInstance, api.ChangeEvent},
+		watch:    []string{api.ChangeNode, api.ChangeInstance, api.ChangeEvent, api.ChangeMove},
 	}, err
 }
 

@@ -82,8 +82,10 @@ func (n nounPages[T]) title() string { return capitalized(n.plural()) }
 
 // state returns a function for the word beside an item's name.
 func (n nounPages[T]) state() func(T) string {
-	if n.Has("status") {
-		return n.field("status")
+	for _, title := range []string{"status", "phase"} {
+		if n.Has(title) {
+			return n.field(title)
+		}
 	}
 	return n.field("state")
 }

@@ -44,6 +44,9 @@ func (c cell) Labelled() bool {
 	return !slices.Contains([]string{"Description", "Fingerprint", "Format", "Image", "Kind", "Memory", "Size", "Visibility"}, c.Label)
 }
 
+// stateColumns are shown as badges.
+var stateColumns = []string{"phase", "state", "status"}
+
 // codeColumns hold values that people copy.
 var codeColumns = []string{"addresses", "command", "digest", "directory", "entrypoint", "fingerprint", "id", "internal", "key", "ports", "target"}
 
@@ -81,12 +84,12 @@ func (n nounPages[T]) cells(r *request, items []T, columns []terminal.Column[T])
 		owner := cmp.Or(r.Tenant.Name, names[tenant(item)])
 		for j, column := range columns {
 			title, text := column.Title, texts[i][j]
-			c := cell{Label: label(title), Text: text, State: title == "state" || title == "status", Code: slices.Contains(codeColumns, title)}
+			c := cell{Label: label(title), Text: text, State: slices.Contains(stateColumns, title), Code: slices.Contains(codeColumns, title)}
 			switch {
 			case text == "" && !slices.Contains(agoColumns, title):
 			case times[j] != nil:
 				c.showTime(title, times[j](item))
-			case nouns.Refers(title) || title == "pool" || title == "project" && slices.Contains(projectParts, n.Plural):
+			case nouns.Refers(title) || title == "pool" || title == "move" || title == "project" && slices.Contains(projectParts, n.Plural):
 				c.Text = names.Replace(text)
 				c.Path = r.pathOf(owner, title, text, c.Text)
 			case title == "url":
@@ -123,7 +126,7 @@ func (c *cell) showTime(title string, t time.Time) {
 func (r *request) pathOf(tenant, title, value, name string) string {
 	switch {
 	case title == "instance" && strings.Contains(value, ", "): // the sharers of a volume
-	case (title == "instance" || title == "service" || title == "project") && tenant != "":
+	case (title == "instance" || title == "service" || title == "project" || title == "move") && tenant != "":
 		return pathIn(tenant, title+"s", name)
 	case title == "copy of" && tenant != "" && cluster.ValidID(value) && name != value:
 		return pathIn(tenant, "volumes", name)
@@ -131,6 +134,8 @@ func (r *request) pathOf(tenant, title, value, name string) string {
 		return pathIn(name)
 	case (title == "node" || title == "pool") && r.Caller.Operator:
 		return pathIn("", title+"s", name)
+	case (title == "from node" || title == "to node") && r.Caller.Operator && name != value: // it may have left
+		return pathIn("", "nodes", value)
 	}
 	return ""
 }

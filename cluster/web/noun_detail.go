@@ -26,7 +26,7 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 		return page{}, err
 	}
 	columns := slices.DeleteFunc(n.DetailColumns(), func(c terminal.Column[T]) bool {
-		return slices.Contains([]string{"name", "state", "status", "reason", "progress", "age", "tenant"}, c.Title) || slices.Contains(n.omit, c.Title)
+		return slices.Contains(slices.Concat([]string{"name", "reason", "progress", "age", "tenant"}, stateColumns, n.omit), c.Title)
 	})
 	if i := slices.IndexFunc(columns, func(c terminal.Column[T]) bool { return c.Title == "id" }); i >= 0 {
 		columns = slices.Concat(columns[:i], columns[i+1:], columns[i:i+1])

@@ -16,6 +16,7 @@ func (s *Site) nounRoutes() {
 	s.repositoryRoutes()
 	s.restoreRoutes()
 	s.deletionRoutes()
+	s.moveRoutes()
 	s.jobRoutes()
 	s.imageRoutes()
 	s.sshKeyRoutes()

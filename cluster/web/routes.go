@@ -84,6 +84,7 @@ var groups = []group{
 		{"snapshots", "Snapshots", "list-snapshots", anywhere},
 		{"backups", "Backups", "list-backups", anywhere},
 		{"deletions", "Deleted data", "list-deletions", anywhere},
+		{"moves", "Moves", "list-moves", anywhere},
 	}},
 	{"Access", "users", []section{
 		{"users", "Users", "list-users", anywhere},

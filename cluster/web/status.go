@@ -47,7 +47,7 @@ func showStatus(r *request) (page, error) {
 
 func (r *request) statusWatch() []string {
 	if r.Tenant.ID == "" {
-		return append(slices.Clone(statusChanges), api.ChangeNode, "ingress", "controller")
+		return append(slices.Clone(statusChanges), api.ChangeNode, api.ChangeMove, "ingress", "controller")
 	}
 	return slices.Clone(statusChanges)
 }
@@ -78,7 +78,7 @@ func (r *request) status(limit int) (statusData, error) {
 			Command:     r.command(strings.Fields(nouns.NextCommandOf(e, "", r.Tenant.ID == ""))...),
 		}
 		switch row.Address = pageOfResource(e.TenantName, e.Kind, e.Name, ""); e.Kind {
-		case "cluster", "controller", "node", "repository", "restore": // their names are not enough
+		case "cluster", "controller", "node", "repository", "restore", "move": // their names are not enough
 			row.Address = row.NextAddress
 		}
 		if r.Tenant.ID == "" && e.Kind != "quota" {

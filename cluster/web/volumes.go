@@ -18,7 +18,7 @@ var volumePages = nounPages[api.Volume]{
 	example: []string{"create", "volume", "data", "--size", "10GiB"},
 	create:  "Create volume",
 	columns: "name, state, size, instance, target, backed up, age",
-	watch:   copyChanges,
+	watch:   append([]string{api.ChangeMove}, copyChanges...),
 	buttons: volumeButtons,
 	loss: func(v api.Volume) string {
 		if v.KeptFor == 0 {
@@ -41,6 +41,7 @@ func volumeButtons(r *request, v api.Volume) (buttons []button) {
 	if r.PathValue("ref") == "" { // the list has no room for more
 		return buttons
 	}
+	buttons = append(buttons, moveButton(r, "volumes", v.ID, v.Node, v.Move)...)
 	return append(buttons, button{Label: "Grow or edit", Path: r.Path("volumes", v.ID, "edit"), operation: "configure-volume"})
 }
 
