@@ -3,9 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -13,22 +15,38 @@ import (
 )
 
 func (s *session) evacuate() *cli.Command {
-	var lost, discard, restore bool
+	var lost, discard, restore, withData bool
+	var options cluster.MoveOptions
 	var wait waitFlags
+	lengthen := func(run *cli.Context, on bool) error {
+		if on && !run.IsSet("timeout") {
+			wait.timeout = 24 * time.Hour
+		}
+		return nil
+	}
 	return s.output.For(&cli.Command{
-		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Restart instances on other nodes, except those with local data; `ciao restore` ends it (operator)",
-		UsageText: "  ciao evacuate node-1 --wait", BashComplete: s.completeAll(nodes),
+		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Move instances off a node, and with --with-data its data too; `ciao restore` ends it (operator)",
+		UsageText: "  ciao evacuate node-1 --wait\n  ciao evacuate node-1 --with-data --bandwidth 50MiB --wait", BashComplete: s.completeAll(nodes),
 		Flags: append(wait.flags(),
+			&cli.BoolFlag{Name: "with-data", Destination: &withData, Usage: "also move local disks, volumes and snapshots; --timeout is then 24h", Action: lengthen},
+			bandwidthFlag(&options.Bandwidth), maxPauseFlag(&options.MaxPause),
 			&cli.BoolFlag{Name: "discard-data", Destination: &discard, Usage: "also move VMs and containers with local data, and delete that data"},
 			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node and its data as lost; restart its instances"},
 			&cli.BoolFlag{Name: "restore", Destination: &restore, Usage: "with --lost: roll its data back to the latest backups, on other nodes"}),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			if restore && !lost {
+			switch {
+			case restore && !lost:
 				return terminal.Usage("--restore rolls the data of a lost node back to its backups, so it needs --lost")
+			case withData && (discard || lost):
+				return terminal.Usage("--with-data keeps the data that --discard-data and --lost give up; use one of them")
+			case !withData && options != cluster.MoveOptions{}:
+				return terminal.Usage("--bandwidth and --max-pause apply to moves, so they need --with-data")
 			}
 			var stay error
 			empty := func(c *client.Client, ctx context.Context, name string) (node api.Node, err error) {
 				switch {
+				case withData:
+					node, err = c.EvacuateNodeWithData(ctx, name, options)
 				case restore:
 					node, err = c.RecoverNode(ctx, name)
 				case discard && !lost: // a lost node's data is given up in any case
@@ -103,7 +121,7 @@ func (w *waitFlags) untilEmpty(ctx context.Context, c *client.Client, streams te
 	defer line.end()
 	return c.AwaitEmpty(ctx, id, func(node api.Node) {
 		if line.due() {
-			line.draw("waiting for %s to leave %s", plural(node.Instances, "instance"), node.Hostname)
+			line.draw("%.79s", terminal.Printable(nouns.Emptying(node)))
 		}
 	})
 }

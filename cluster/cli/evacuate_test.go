@@ -1,9 +1,12 @@
 package cli_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // TestEvacuateWaitsForTheNodeState checks that a command shows the state after its change.
@@ -22,4 +25,33 @@ func TestEvacuateWaitsForTheNodeState(t *testing.T) {
 			t.Errorf("a restored node is %s", state)
 		}
 	}
+}
+
+// No loop runs, so the volume moves only when the test says so.
+func TestEvacuateWithDataWaitsForVolumes(t *testing.T) {
+	a := apiservertest.NewStill(t)
+	become(t, a)
+	a.AddMovableVolumes("data", apiservertest.Blue)
+	place := func(node string) {
+		id := strings.TrimSpace(works(t, "show", "node", node, "-f", "{{.id}}"))
+		a.Change(func(tx store.Tx) error {
+			v, _ := state.PeekVolume(tx, apiservertest.Blue, "data")
+			v.Node, v.Made = id, true
+			return state.Volumes.Put(tx, v)
+		})
+	}
+	place("node-1")
+	refuses(t, 2, strings.Fields("evacuate node-1 --with-data --discard-data"), "use one of them")
+	refuses(t, 2, strings.Fields("evacuate node-1 --with-data --lost"), "use one of them")
+	refuses(t, 2, strings.Fields("evacuate node-1 --bandwidth 1MiB"), "need --with-data")
+
+	evacuate := "evacuate node-1 --with-data --bandwidth 1MiB --max-pause 1m --wait"
+	refuses(t, 9, strings.Fields(evacuate+" --timeout 200ms"), "not empty yet")
+	if n, err := a.Controller.Node(t.Context(), "node-1"); err != nil || n.MoveOptions.Bandwidth != 1<<20 || n.MoveOptions.MaxPause.String() != "1m0s" {
+		t.Errorf("the node is %+v, %v", n, err)
+	}
+	works(t, "evacuate", "node-2", "--wait")
+	refuses(t, 4, strings.Fields(evacuate), "volume data of tenant blue stays", "in maintenance")
+	place("node-2")
+	works(t, strings.Fields(evacuate)...)
 }
