@@ -263,8 +263,9 @@ func (o *owner) keep() {
 
 // unplugged reports whether the instance must have no port. The network namespace of a stopped
 // process would still answer for its address, which a restored store may give to another instance.
+// The port of an instance that has moved would attract its neighbours' frames.
 func (o *owner) unplugged() bool {
-	return o.machine.incoming || o.machine.finished() || o.record.Kind == cluster.KindProcess && o.machine.state() == cluster.Stopped
+	return o.machine.incoming || o.record.Disposal.Moved || o.machine.finished() || o.record.Kind == cluster.KindProcess && o.machine.state() == cluster.Stopped
 }
 
 // port is the instance's port in its network.
