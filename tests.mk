@@ -106,7 +106,7 @@ EXHAUSTIVE = Test(ThousandsOfInstances|EveryByteOfTheHandshake|EveryBitOfTheHead
 # These kill or freeze a real program at every step.
 KILLING = Test(ConformanceLoss|KilledAt(EveryStep|AnyMoment)|KilledWhile(Attaching|Copying)|KillWriting|KillStarting|RestoreKilled|FrozenQEMUIsReported)
 # These start many containers, guests or commands, or write many megabytes.
-HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinyGuest|TinySeed|TinySeesItsNewSize|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance|CommandsOnPagesWork|UploadOfGigabytes|S3.*)
+HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinyGuest|Migration(WithStop|ThereAndBack|Failures|Of.*Guest)|TinySeed|TinySeesItsNewSize|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance|CommandsOnPagesWork|UploadOfGigabytes|S3.*)
 # These run several members of the embedded store.
 REPLICATED = TestReplicated.*
 SLOW = ($(EXHAUSTIVE)|$(KILLING)|$(HEAVY)|$(REPLICATED))

@@ -30,7 +30,7 @@ func TestVolumesInCeph(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, test := range map[string]func(*testing.T, cephtest.Cluster, *ceph.Driver){
-		"Boot": testBootFromCeph, "Attach": testAttachOfCeph, "Copy": testCopyWithCeph, "Grow": testGrowInCeph,
+		"Boot": testBootFromCeph, "Attach": testAttachOfCeph, "Copy": testCopyWithCeph, "Grow": testGrowInCeph, "Migration": testMigrationInCeph,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, c, disks) })
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,6 +47,7 @@ func TestCeph(t *testing.T) {
 	})
 	for name, test := range map[string]func(*testing.T, cephtest.Cluster){
 		"Fence": testFence, "DeleteCutsOff": testDeleteCutsOff, "Half": testHalf, "Late": testLate, "LargerImage": testLargerImage, "Refused": testRefused,
+		"Succeed":   testSucceed,
 		"Overtaken": testOvertaken, "SilentHolder": testSilentHolder, "Clone": testClone, "Replace": testReplace, "InterruptedCommit": testInterruptedCommit,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, c) })
@@ -221,6 +223,35 @@ func testOvertaken(t *testing.T, c cephtest.Cluster) {
 	}
 	require.NoError(t, d.Confirm(t.Context(), id, 2))
 	present.write(t, "two", true)
+}
+
+// testSucceed passes a volume on twice, each time to a client that has already opened it.
+func testSucceed(t *testing.T, c cephtest.Cluster) {
+	d := open(t, config(c))
+	id, place := made(t, d)
+	former := begin(t, place)
+	former.write(t, "first", true)
+	require.NoError(t, d.Confirm(t.Context(), id, 1))
+	for token := uint64(2); token <= 3; token++ {
+		holders, err := d.Holders(t.Context(), id)
+		require.NoError(t, err)
+		next := begin(t, place)
+		next.write(t, "opened", true)
+		require.NoError(t, d.Succeed(t.Context(), id, token, holders))
+		require.NoError(t, d.Confirm(t.Context(), id, token))
+		former.write(t, "late", false)
+		former = next
+	}
+	holders, err := d.Holders(t.Context(), id)
+	require.NoError(t, err)
+	if err := d.Succeed(t.Context(), id, 2, holders); !errors.Is(err, cluster.ErrConflict) {
+		t.Errorf("taken over with an older token: %v, want a conflict", err)
+	}
+	former.write(t, "last", true)
+	found, err := d.look(t.Context(), id)
+	if err != nil || slices.ContainsFunc(found.holders(), func(h holder) bool { return h.token < 3 }) {
+		t.Errorf("the image still records %v, %v", found.holders(), err)
+	}
 }
 
 // testSilentHolder fences a volume after Ceph has stopped listing its client, which then returns.
