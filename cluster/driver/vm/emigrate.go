@@ -66,8 +66,8 @@ func (e *emigrant) send(outer context.Context) (err error) {
 	} else {
 		err = e.sendStopped(ctx)
 	}
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, cluster.ErrConflict) {
+		return err
 	}
 	return e.explain(outer, cmp.Or(context.Cause(ctx), err), running)
 }

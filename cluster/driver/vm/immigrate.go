@@ -27,6 +27,8 @@ func (d *Driver) Immigrate(ctx context.Context, i driver.Immigration) error {
 	return driver.Classify(cluster.Wrap(m.run(ctx), "receive the virtual machine"))
 }
 
+var errSourceGone = errors.New("the connection to the source has ended")
+
 // immigrant is the state of one Immigrate call.
 type immigrant struct {
 	driver.Immigration
@@ -63,7 +65,7 @@ func (m *immigrant) run(ctx context.Context) (err error) {
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if err = driver.Classify(err); err != nil && cluster.CauseOf(err) != cluster.CauseInterrupted {
+	if err = driver.Classify(err); err != nil && !errors.Is(err, errSourceGone) {
 		control.SetWriteDeadline(time.Now().Add(m.driver.Scaled(verdictWait)))
 		// best effort: the source also fails without it
 		_ = json.NewEncoder(control).Encode(answer{Failure: err.Error(), Cause: cluster.CauseOf(err), Full: errors.Is(err, cluster.ErrNoCapacity)})
@@ -129,7 +131,7 @@ func (m *immigrant) serve(ctx context.Context) error {
 				return cmp.Or(context.Cause(ctx), err)
 			}
 			if err := json.NewEncoder(m.control).Encode(answer{}); err != nil {
-				return interrupted("the connection to the source has ended: %w", err)
+				return interrupted("%w: %w", errSourceGone, err)
 			}
 			if r.Step == stepEnd {
 				return nil
@@ -142,7 +144,7 @@ func (m *immigrant) listen(ctx context.Context, requests chan<- request) error {
 	for decoder := json.NewDecoder(io.LimitReader(m.control, maxControlBytes)); ; {
 		var next request
 		if err := decoder.Decode(&next); err != nil {
-			return interrupted("the connection to the source has ended: %w", err)
+			return interrupted("%w: %w", errSourceGone, err)
 		}
 		select {
 		case requests <- next:

@@ -65,6 +65,8 @@ func (a answer) err() error {
 	class := cluster.ErrConflict
 	if a.Full {
 		class = cluster.ErrNoCapacity
+	} else if a.Cause == cluster.CauseInterrupted {
+		class = cluster.ErrUnavailable
 	}
 	return cluster.WithCause(targetError{a.Failure, class}, a.Cause)
 }
