@@ -157,7 +157,7 @@ func nodeTable(peers map[string]bool, control []netip.AddrPort, moves uint16, in
 	if moves != 0 { // connections to the node's port, and answers from that of another node
 		input = append(input,
 			Rule{"moves", fmt.Sprintf(`iifname "%s" tcp dport %d accept`, Underlay, moves)},
-			Rule{"moves", fmt.Sprintf(`iifname "%s" tcp sport %d tcp flags & (syn | ack) != syn accept`, Underlay, moves)})
+			Rule{"moves", fmt.Sprintf(`iifname "%s" tcp sport %d tcp flags & (syn|ack) != syn accept`, Underlay, moves)})
 	}
 	if ingress {
 		input = append(input, servedRules()...)
