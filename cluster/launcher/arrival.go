@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/move/movehost"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/storage"
 )
@@ -129,6 +130,7 @@ func (a *arrival) Receive(ctx context.Context, id string) (instance driver.Insta
 	}
 	l, r := a.launcher, j.record
 	instance = j.instance()
+	instance.Network = driver.Network{MAC: r.MAC, Addresses: r.Addresses, Port: network.NodeEnd(id)} // only its Start names the subnet
 	r.Arrived = arrived{Generation: r.Generation, Holders: map[string][]string{}}
 	r.Incoming, r.Generation, r.Want, r.Settled = true, r.Generation-1, cluster.WantStopped, cluster.Stopped
 	for _, v := range r.Volumes {

@@ -99,6 +99,9 @@ func (d *carrying) Emigrate(ctx context.Context, id string, e driver.Emigration)
 }
 
 func (d *carrying) Immigrate(ctx context.Context, i driver.Immigration) error {
+	if i.Instance.Network.Port == "" || i.Instance.Network.MAC == "" {
+		return fmt.Errorf("%w: the guest would have no network", cluster.ErrInvalid)
+	}
 	conn, err := i.Streams(ctx, "memory")
 	if err == nil {
 		_, err = io.ReadAll(conn)
@@ -225,6 +228,7 @@ func (j *journey) files(s *site) []string {
 func (j *journey) plan() {
 	next := j.start
 	next.Generation++
+	next.Network.Subnet = payload.SubnetPaths{}
 	j.attempt = task.Move{
 		Attempt: uuid.NewString(),
 		Ticket:  task.Ticket{From: j.from.id.String(), To: j.to.id.String(), Secret: rand.Text()},
@@ -268,7 +272,7 @@ func (j *journey) seal() { j.steps(task.MoveExpect, task.MoveBegin, task.MoveCop
 
 // arrive starts the next generation on the target.
 func (j *journey) arrive() {
-	j.start = j.attempt.Cargo.Instances[0].Start
+	j.start.Generation++
 	for n := range j.start.Volumes {
 		j.start.Volumes[n].Made = true
 	}
