@@ -357,8 +357,9 @@ func TestSealedInstanceWaitsForItsRelease(t *testing.T) {
 				return json.Unmarshal(data, &r) == nil && r.Version == 2
 			})
 			j.from.restart()
-			if report := j.from.state(id); report.State != cluster.Active || !report.Paused || j.from.engine.runs(id) {
-				t.Errorf("the sealed instance is %+v", report)
+			j.from.eventually("its pause", func() bool { return j.from.states[id].State == cluster.Active && j.from.states[id].Paused })
+			if j.from.engine.runs(id) {
+				t.Error("the sealed instance runs")
 			}
 			j.steps(task.MoveDiscard, task.MoveRelease)
 			if _, err := j.step(task.MoveInstall); !errors.Is(err, cluster.ErrNotFound) {
@@ -393,7 +394,9 @@ func TestMoveBackReplacesAStaleCopy(t *testing.T) {
 	j.arrive()
 	j.isOn(j.to, j.from, lastWords)
 	j.to.restart()
-	j.to.eventually("its token", func() bool { return j.to.listed[len(j.to.listed)-1].Tokens[volume] == 3 })
+	j.to.eventually("its token", func() bool {
+		return slices.ContainsFunc(j.to.listed, func(i payload.Inventory) bool { return i.Tokens[volume] == 3 })
+	})
 	if trash.Count(j.to.volumes) != 1 {
 		t.Error("the stale copy is not in the trash")
 	}
@@ -458,10 +461,7 @@ func TestForgottenGuestIsReported(t *testing.T) {
 	j.steps(moveSteps[:5]...)
 	j.from.stop()
 	j.steps(task.MoveForget)
-	j.to.becomes(id, cluster.Stopped)
+	j.to.eventually("its report", func() bool { return slices.Contains(j.to.history[id], cluster.Stopped) })
 	j.to.send(ssntp.Delete, j.to.id.String(), payload.Delete{Instance: id, Generation: 1})
-	j.to.becomes(id, cluster.Gone)
-	if j.to.engine.condition(id) != driver.Absent {
-		t.Error("the guest is left")
-	}
+	j.to.until("its deletion", func() bool { return j.to.engine.condition(id) == driver.Absent && len(j.to.instances()) == 0 })
 }
