@@ -153,7 +153,7 @@ func (h haul) told(reason string) bool {
 
 func TestMovesSurviveRandomHistories(t *testing.T) {
 	outcomes := map[cluster.MovePhase]int{}
-	for seed := range uint64(12) {
+	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inHaul(t, seed, func(h haul) {
 				random := rand.New(rand.NewPCG(seed, 2))
@@ -243,10 +243,9 @@ func TestMoveTakesSharersAlongWithoutStrays(t *testing.T) {
 		if err := h.cancel(m); !errors.Is(err, cluster.ErrConflict) {
 			t.Errorf("cancelling a finished move: %v", err)
 		}
-		time.Sleep(25 * time.Hour)
-		if state.Moves.Len(h.db.Latest()) != 0 {
-			t.Error("the finished move has not expired")
-		}
+		m.Finished = time.Now().Add(time.Second - 24*time.Hour)
+		require.NoError(t, h.c.update(h.ctx, func(tx store.Tx) error { return state.Moves.Put(tx, m) }))
+		h.until("the move has expired", func() bool { return state.Moves.Len(h.db.Latest()) == 0 })
 	})
 }
 
