@@ -19,7 +19,7 @@ func TestCommandsOfOtherTools(t *testing.T) {
 		"info": "list nodes", "namespaces": "list tenants", "show web": "show instance web", "events": "list events", "instance list": "list instances",
 		"resume web": "start instance web", "pause web": "stop instance web", "list processes": "list instances", "list vms": "list instances", "get svc": "list services",
 		"copy a web:/tmp": "cp a web:/tmp", "ui": "web", "dashboard": "web",
-		"migrate db n2 --online": "move db --to n2", "migrate --live db qemu+ssh://n2/system": "move db --to NODE",
+		"migrate db n2 --online": "move db --to n2", "migrate db qemu+ssh://n2/system --live": "move db --to NODE",
 		"shell web": "exec -it web", "shell a.ciao": "shell < a.ciao", "start specs.json": "apply -f specs.json", "client --host h -p 8080": "shell --controller HOST:PORT",
 	} {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), "; use `ciao "+want+"`") })

@@ -111,9 +111,8 @@ func (d Dictionary) Meant(words []string) (use string, sure bool) {
 }
 
 // meantByMigrate answers Proxmox's `migrate VM NODE` and virsh's `migrate DOMAIN URI`.
-func meantByMigrate(words []string) string {
+func meantByMigrate(names []string) string {
 	instance, node := "INSTANCE", "NODE"
-	names := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return strings.HasPrefix(word, "-") })
 	if len(names) > 0 {
 		instance = terminal.Quote(names[0])
 	}
