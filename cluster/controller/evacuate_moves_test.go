@@ -59,7 +59,7 @@ func TestEvacuationWithDataLeavesDataToMoves(t *testing.T) {
 			inWorld(t, func(w *world) {
 				node := w.fake.order[0]
 				prepare(w)
-				held := len(w.heldBy(node))
+				held := len(w.instances())
 				w.create(1, "stateless")
 				w.until("it runs", func() bool { return w.instance("stateless").State == cluster.Active })
 				stateless := w.instance("stateless")
@@ -155,7 +155,7 @@ func TestLeaveWithData(t *testing.T) {
 			t.Helper()
 			n, _, err := w.c.Leave(w.ctx, node, Departure{WithData: true, Retry: retry})
 			if refused := refusal != ""; (err != nil) != refused || n.Evacuated == refused || refused && !strings.Contains(err.Error(), refusal) {
-				t.Fatalf("the node is %+v, %v", n, err)
+				t.Fatalf("evacuated: %t, %v", n.Evacuated, err)
 			}
 			return n
 		}
@@ -166,6 +166,7 @@ func TestLeaveWithData(t *testing.T) {
 		w.endMove(w.nextMove(), cluster.MoveFailed, cluster.CauseInterrupted)
 		leave(false, "volume data cannot leave")
 		w.untilNode(node, cluster.NodeReady)
+		time.Sleep(time.Second) // the fake clock must tell the failure from the next request
 
 		leave(true, "")
 		m := w.nextMove()

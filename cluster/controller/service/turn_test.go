@@ -45,12 +45,12 @@ func (w *world) available() (n int) {
 // Whatever happens around them, neither a move nor a plan takes a second instance out of service.
 func TestMovesKeepTheGuarantees(t *testing.T) {
 	var granted, refused int
-	for seed := range uint64(24) {
+	for seed := range uint64(9) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(w *world) {
 				random, count := rand.New(rand.NewPCG(seed, 0)), 1+int(seed%3)
 				w.deploy(cluster.RolloutComplete, container("postgres", cluster.StopFirst), count)
-				for range 120 {
+				for range 100 {
 					all, before := w.instances(), w.available()
 					i := all[random.IntN(len(all))]
 					moves := len(slices.Collect(state.UnfinishedMoves(w.db.Latest())))

@@ -144,7 +144,7 @@ func (c cargo) obstacle(now time.Time, stays map[string]string) (reason string, 
 			return "it stays with " + name + ", so that a rollback keeps working", cluster.CauseUnmovable, until
 		}
 	}
-	if reason, cause, until = c.failure(now); reason != "" {
+	if reason, cause, until = c.failure(now); cause != "" {
 		return reason, cause, until
 	}
 	switch settled := c.changing.Add(patience); {
@@ -176,5 +176,6 @@ func (c cargo) failure(now time.Time) (reason string, cause cluster.Cause, until
 		const format = "it cannot migrate live (%s); `ciao move %s --restart` moves it with a restart"
 		return fmt.Sprintf(format, last.Reason, c.members[0].Name), cluster.CauseNotLive, until
 	}
-	return fmt.Sprintf("its move has failed, and is retried at %s: %s", until.UTC().Format(time.RFC3339), last.Reason), cluster.CauseUnmovable, until
+	const format = "its move has failed: %s; it is retried at %s if the node is still evacuated"
+	return fmt.Sprintf(format, last.Reason, until.UTC().Format(time.RFC3339)), cluster.CauseUnmovable, until
 }
