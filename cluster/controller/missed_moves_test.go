@@ -123,6 +123,19 @@ func TestSettledStoreFollowsANodeThatReturnsLater(t *testing.T) {
 	})
 }
 
+func TestRestoredStoreStartsAGuestThatNeverGotItsStart(t *testing.T) {
+	inWorld(t, func(w *world) {
+		m := w.beforeMissedMove(func(*world) {})
+		m.moveVM()
+		w.fake.with(func() {
+			guest := w.fake.nodes[m.target].instances[m.vm.ID]
+			guest.Generation, guest.State = m.vm.Generation, cluster.Stopped
+		})
+		w.restore(m.backup)
+		m.expect(m.target, cluster.Active, m.source)
+	})
+}
+
 func TestVolumeThatMovedAloneIsDetached(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := w.beforeMissedMove(func(*world) {})

@@ -143,12 +143,18 @@ func (q *inquiry) take(i cluster.Instance) (cluster.Instance, error) {
 	return i, errors.Join(err, state.PutEvent(q.tx, event))
 }
 
-// report judges the claim of a report with a higher generation, and returns false if it is refuted.
+// claims reports whether a node's copy of an instance may be newer than the store's. A guest that
+// has migrated, but never got its start, is stopped in the generation that it had on its source.
+func claims(report payload.InstanceReport, i cluster.Instance) bool {
+	return report.Generation > i.Generation || report.Generation == i.Generation && report.State == cluster.Stopped && i.Bound
+}
+
+// report judges the claim of a report, and returns false if it is refuted.
 func (q *inquiry) report(i cluster.Instance, report payload.InstanceReport) (stands bool, err error) {
 	if claim := q.weighInstance(i); claim != believed {
 		return claim == undecided, nil
 	}
-	i.Generation, i.Bound = report.Generation, true
+	i.Generation, i.Bound = max(report.Generation, i.Generation+1), true
 	if i, err = q.take(i); err != nil {
 		return true, err
 	}

@@ -173,7 +173,7 @@ const maxHeld = 256
 // missed its move. Otherwise the node deletes it, or stops and keeps it while the store is a
 // restored one. CNCIs are always deleted, because they hold no data.
 func (r *Reconciler) hold(tx store.Tx, node string, report payload.InstanceReport) (func(), error) {
-	if i, err := state.Instances.Get(tx, report.Instance); err == nil && report.Generation > i.Generation && mayHaveMoved(tx, i, node) {
+	if i, err := state.Instances.Get(tx, report.Instance); err == nil && claims(report, i) && mayHaveMoved(tx, i, node) {
 		var stands bool
 		committed, err := r.inquire(tx, node, func(q *inquiry) (err error) { stands, err = q.report(i, report); return err })
 		if stands {
