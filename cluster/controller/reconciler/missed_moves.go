@@ -247,7 +247,7 @@ func (r *Reconciler) awaitsNodes(view store.Reader, i cluster.Instance) bool {
 		return false
 	}
 	for n := range state.Nodes.All(view) {
-		if slices.Contains(n.Features, cluster.FeatureMoves) && !r.node(n.ID).spoken && !lostForGood(view, n.ID) {
+		if slices.Contains(n.Features, cluster.FeatureMoves) && !r.compared[n.ID] && !lostForGood(view, n.ID) {
 			return true
 		}
 	}

@@ -20,6 +20,7 @@ type restoredNotes struct {
 	announced map[string]store.Tx
 	absent    map[string]bool // instances that their own nodes do not have
 	claimants map[string]bool // nodes that claim instances of others
+	compared  map[string]bool // nodes whose first inventory has been recorded, with its claims
 	// nodes with an event about unknown volumes
 	keepers map[string]bool
 	// the cluster was restored on new machines, so nothing is placed or adopted
@@ -33,6 +34,7 @@ func newRestoredNotes() restoredNotes {
 		announced: map[string]store.Tx{},
 		absent:    map[string]bool{},
 		claimants: map[string]bool{},
+		compared:  map[string]bool{},
 		keepers:   map[string]bool{},
 		lookups:   lookups{},
 	}
@@ -143,6 +145,7 @@ func (r *Reconciler) spoke(node string, reports map[string]payload.InstanceRepor
 	if !first {
 		return
 	}
+	r.edits = append(r.edits, edit{apply: func(store.Tx) (func(), error) { return func() { r.compared[node] = true }, nil }})
 	for claimant := range r.claimants {
 		r.order(ssntp.RequestInventory, claimant, nil)
 	}
@@ -155,6 +158,7 @@ func (r *Reconciler) forgetAbsences() {
 		known.spoken = false
 	}
 	clear(r.absent)
+	clear(r.compared)
 	clear(r.claimants)
 }
 
