@@ -431,7 +431,7 @@ func TestMigrationOfTinyGuest(t *testing.T) {
 }
 
 // testMigrationInCeph moves a guest whose volume stays in Ceph.
-func testMigrationInCeph(t *testing.T, _ cephtest.Cluster, disks *ceph.Driver) {
+func testMigrationInCeph(t *testing.T, servers cephtest.Cluster, disks *ceph.Driver) {
 	v := driver.Volume{ID: uuid.NewString()}
 	require.NoError(t, disks.Create(t.Context(), storage.Volume{ID: v.ID, Content: cluster.ContentDisk, SizeMiB: countedBytes >> 20}, storage.Origin{}))
 	place, err := disks.Find(t.Context(), v.ID)
@@ -444,19 +444,19 @@ func testMigrationInCeph(t *testing.T, _ cephtest.Cluster, disks *ceph.Driver) {
 		require.NoError(t, err)
 		j := newJourney(t, b, other, instance, true)
 		j.succeeds(t)
-		var raw bytes.Buffer
-		require.NoError(t, disks.Export(t.Context(), v.ID, &raw))
+		dump := filepath.Join(t.TempDir(), "volume")
+		servers.RBD(t, "export", "--no-progress", cephtest.Pool+"/"+v.ID, dump)
+		raw, err := os.ReadFile(dump)
+		require.NoError(t, err)
 		root := filepath.Join(t.TempDir(), "root")
 		tool(t, "qemu-img", "convert", "-U", "-f", "qcow2", "-O", "qcow2", other.carrier(j.id).File(diskFile), root)
-		if now := count(t, exported(t, root), raw.Bytes()); now > last {
+		if now := count(t, exported(t, root), raw); now > last {
 			last, changes = now, changes+1
 		} else if token > 10 {
 			t.Fatalf("the guest does not count beyond %d", last)
 		}
-		begun := time.Now()
 		require.NoError(t, disks.Succeed(t.Context(), v.ID, token, holders))
 		require.NoError(t, other.StartConfirmed(t.Context(), j.id, func(ctx context.Context) error { return disks.Confirm(ctx, v.ID, token) }))
-		t.Log("from the commit to the guest:", time.Since(begun))
 		instance, b, other = j.commit(t), other, b
 	}
 }
