@@ -334,11 +334,26 @@ func TestMoveGivesUpAfterThreeInterruptions(t *testing.T) {
 	})
 }
 
+func (h haul) backUpWhileCopying(instance string) (cluster.Move, cluster.Backup) {
+	m := h.reach(h.begin(instance), cluster.MoveCopying)
+	backup := cluster.Backup{ID: "b", Name: "nightly", Tenant: h.tenant.ID, State: cluster.CopyRunning, Subject: cluster.Subject{Instance: new(h.instance(instance))}}
+	require.NoError(h.t, h.c.update(h.ctx, func(tx store.Tx) error { return state.Backups.Put(tx, backup) }))
+	return m, backup
+}
+
+// The source holds a VM during the copy, so that backup is waiting for the move.
+func TestMoveOfAVMOvertakesABackup(t *testing.T) {
+	inHaul(t, 0, func(h haul) {
+		m, _ := h.backUpWhileCopying("vm")
+		if m = h.reach(m, cluster.MoveDone); m.Attempts != 1 {
+			t.Errorf("it took %d attempts", m.Attempts)
+		}
+	})
+}
+
 func TestMoveWaitsForABackup(t *testing.T) {
 	inHaul(t, 0, func(h haul) {
-		m := h.reach(h.begin("vm"), cluster.MoveCopying)
-		backup := cluster.Backup{ID: "b", Name: "nightly", Tenant: h.tenant.ID, State: cluster.CopyRunning, Subject: cluster.Subject{Instance: new(h.instance("vm"))}}
-		require.NoError(t, h.c.update(h.ctx, func(tx store.Tx) error { return state.Backups.Put(tx, backup) }))
+		m, backup := h.backUpWhileCopying("a")
 		time.Sleep(5 * time.Minute)
 		if m = h.reach(m, cluster.MovePending); m.Reason != "waiting for backup nightly" {
 			t.Errorf("its reason is %q", m.Reason)

@@ -163,8 +163,13 @@ func (h host) Hold(ctx context.Context, instance string, volumes []string) (held
 // claim waits until nobody else has a claim on the volumes or on the instances that use them.
 func (h host) claim(ctx context.Context, instance string, volumes []string) (*claim, []driver.Held, error) {
 	l := h.launcher
+	var moving []driver.Held
 	for {
 		l.mu.Lock()
+		if slices.ContainsFunc(moving, func(one driver.Held) bool { return l.owners[one.ID] == nil }) {
+			l.mu.Unlock() // its volumes in shared storage are still in reach, but in use elsewhere
+			return nil, nil, fmt.Errorf("%w: its data has moved to another node meanwhile; try again", cluster.ErrConflict)
+		}
 		held, ids := l.having(instance, volumes), slices.Clone(volumes)
 		for _, one := range held {
 			ids = append(ids, one.ID)
@@ -178,6 +183,7 @@ func (h host) claim(ctx context.Context, instance string, volumes []string) (*cl
 			defer l.mu.Unlock()
 			return l.claims.add(ids, h.cancel), held, nil
 		}
+		moving = slices.DeleteFunc(held, func(one driver.Held) bool { return l.departures[one.ID] == nil })
 		l.mu.Unlock()
 		select {
 		case <-other.ended:

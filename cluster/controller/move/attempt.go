@@ -250,7 +250,13 @@ func (s *session) transfer(ctx, steps context.Context) (result task.Result, err 
 // awaitReaders waits for snapshots, backups and restores that have begun during the copy. The nodes
 // keep an idle session only briefly, so the next attempt waits for longer ones.
 func (s *session) awaitReaders(ctx context.Context) error {
-	o := s.cargo.reader(s.Store.Latest())
+	reader := s.cargo.reader
+	if slices.ContainsFunc(s.cargo.instances, func(i cluster.Instance) bool { return i.Kind == cluster.KindVM }) {
+		// The source holds such a cargo from the start of the copy. Snapshots and backups therefore
+		// wait for the move, and are repeated on the target.
+		reader = s.cargo.restorer
+	}
+	o := reader(s.Store.Latest())
 	if o.reason == "" {
 		return nil
 	}
@@ -259,7 +265,7 @@ func (s *session) awaitReaders(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.scaled(task.MoveIdle/2))
 	defer cancel()
-	if !s.await(ctx, lookEvery, func(r store.Reader) bool { return s.cargo.reader(r).reason == "" }) {
+	if !s.await(ctx, lookEvery, func(r store.Reader) bool { return reader(r).reason == "" }) {
 		return interrupted(errors.New("gave up " + o.reason))
 	}
 	return nil
