@@ -23,6 +23,8 @@ import (
 type manifest struct {
 	Parts []part `json:"parts"`
 	VMs   []vm   `json:"vms,omitempty"`
+	// by instance; see identifyImage
+	Images map[string][]string `json:"images,omitempty"`
 }
 
 // part is a directory, which package precopy copies, or a disk of a VM.

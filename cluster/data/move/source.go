@@ -190,6 +190,12 @@ func (s *source) describe(ctx context.Context) (live bool, err error) {
 			return false, cluster.Wrap(err, "measure %s", p.name)
 		}
 	}
+	s.manifest.Images = map[string][]string{}
+	for _, i := range s.request.Cargo.Instances {
+		if s.manifest.Images[i.Start.Instance], err = s.identifyImage(ctx, i.Start); err != nil {
+			return false, err
+		}
+	}
 	var migrating []string
 	for n, one := range s.manifest.VMs {
 		if !one.Running || s.request.Options.Restart {

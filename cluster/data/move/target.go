@@ -254,6 +254,8 @@ func (t *target) fetchImages(ctx context.Context) error {
 			return err
 		} else if err != nil {
 			done.Warnings = append(done.Warnings, err.Error())
+		} else if err := t.checkImage(ctx, i.Start); err != nil {
+			return err
 		}
 	}
 	return t.control.Encode(done)
