@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/move/movehost"
@@ -250,6 +251,31 @@ type arrived struct {
 	Generation uint64 `json:"generation"` // in which it continues
 	// by volume in shared storage: the clients of the migration's source
 	Holders map[string][]string `json:"holders,omitempty"`
+	// the record has the tokens of that generation, from its Start
+	Started bool `json:"started,omitempty"`
+}
+
+// resumeLimit bounds resumeToStop, before the time scale. It is part of the stop's deadline.
+const resumeLimit = 15 * time.Second
+
+// resumeToStop resumes a guest that is still paused after a live migration, so that it can shut
+// down. After an error, the stop kills it.
+func (j *job) resumeToStop(ctx context.Context) error {
+	r := &j.record
+	holder, able := j.driver.(interface{ HasPausedArrival(id string) bool })
+	if !able || r.Want != cluster.WantStopped || j.grace() <= time.Duration(cluster.AtOnce) || !holder.HasPausedArrival(r.ID) {
+		return nil
+	}
+	shared := slices.ContainsFunc(r.Volumes, func(v payload.Volume) bool { return v.Storage == cluster.StorageCeph })
+	if r.Arrived.Generation != r.Generation || shared && !r.Arrived.Started {
+		return errors.New("the stop came before the node could take over its volumes")
+	}
+	ctx, cancel := context.WithTimeout(ctx, j.launcher.config.scaled(resumeLimit))
+	defer cancel()
+	if err := errors.Join(j.takeVolumes(ctx), j.markUsed(r.Volumes)); err != nil {
+		return err
+	}
+	return j.startCarrier(ctx)
 }
 
 // succeed takes over a volume in shared storage from the source of a live migration, if the paused

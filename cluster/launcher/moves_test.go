@@ -40,7 +40,14 @@ type carrying struct {
 	engine    *simulate.Engine
 	directory string
 	stopping  atomic.Pointer[func(context.Context)] // called in each Stop of a running instance
+	image     atomic.Value                          // what every tag means; a string
 }
+
+func (d *carrying) IdentifyImage(context.Context, driver.Instance) ([]string, error) {
+	return []string{fmt.Sprint(d.image.Load())}, nil
+}
+
+func (d *carrying) HasPausedArrival(id string) bool { return d.condition(id) == driver.Created }
 
 func (d *carrying) own(id string) string { return filepath.Join(d.directory, id) }
 

@@ -200,6 +200,10 @@ func (j *job) start(ctx context.Context) error {
 	if h := j.record.Spec.Health; h != nil && h.FromImage {
 		j.owner.imageCheck.Store(imageCheck(ctx, j.driver, j.record.ID))
 	}
+	return j.startCarrier(ctx)
+}
+
+func (j *job) startCarrier(ctx context.Context) error {
 	if confirmer, able := j.driver.(driver.Confirmer); able {
 		return confirmer.StartConfirmed(ctx, j.record.ID, j.confirmation(j.record.Volumes...))
 	}
@@ -208,8 +212,15 @@ func (j *job) start(ctx context.Context) error {
 
 // stop ends the carrier. The status has a reason only if the instance outlasted its grace time.
 func (j *job) stop(ctx context.Context) (driver.Status, error) {
+	unresumed := j.resumeToStop(ctx)
+	if err := ctx.Err(); unresumed != nil && err != nil {
+		return driver.Status{}, err
+	}
 	if err := j.driver.Stop(ctx, j.record.ID, j.grace()); err != nil {
 		return driver.Status{}, err
+	}
+	if unresumed != nil {
+		return driver.Status{Reason: bounded("killed while it was paused after its move: " + unresumed.Error())}, nil
 	}
 	status, err := j.driver.Status(ctx, j.record.ID)
 	if err != nil || !status.Killed || j.grace() <= time.Duration(cluster.AtOnce) {

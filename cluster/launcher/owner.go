@@ -165,6 +165,9 @@ func (o *owner) follow(ctx context.Context, w command) {
 		refused = o.accept(w.start)
 	case w.want == cluster.WantStopped:
 		o.record.Grace = cluster.Duration(w.grace)
+		if o.record.Arrived.Generation == w.generation && o.machine.state() == cluster.Starting {
+			o.machine.incoming = true // its guest may still be paused
+		}
 	case w.want == cluster.WantDeleted && !o.orphan:
 		o.noteLastVolumes(w.removal.Volumes)
 		o.spareVolumes(w.removal)
@@ -184,7 +187,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
 	next.Halted, next.Incoming = false, false
 	if next.Arrived.Generation == s.Generation {
-		next.Heard = true // the guest has its address
+		next.Heard, next.Arrived.Started = true, true // the guest has its address
 	} else {
 		next.Arrived = arrived{}
 	}

@@ -149,6 +149,10 @@ func (l *Launcher) command(instance string, w command) {
 	}
 	if w.want == cluster.WantDeleted && cluster.ValidID(instance) {
 		l.tombstones.add(instance, w.generation, nil)
+		if len(w.removal.Volumes) > 0 && l.config.Restored != nil {
+			l.fillAndDiscard(w.removal)
+			return
+		}
 		l.mu.Unlock()
 		err := l.discardWaiting(w.removal) // commands arrive one at a time, so no start overtakes it
 		l.mu.Lock()

@@ -195,6 +195,16 @@ func (m *immigrant) arrive(ctx context.Context) error {
 	return statefile.SyncDirectory(m.carrier.Directory)
 }
 
+// HasPausedArrival reports whether a guest has migrated to this node, and Start would resume it.
+func (d *Driver) HasPausedArrival(id string) bool {
+	c := d.carrier(id)
+	if !c.Has(arrivalFile) || !c.Has(machineFile) {
+		return false
+	}
+	running, _ := c.Running() // Stop reports an error
+	return running
+}
+
 // resumeArrived runs a guest that has migrated to this node. It returns false if the guest's memory
 // is lost, so that it must boot. After an error the guest stays paused, unless another node has
 // taken over its volumes.

@@ -1,0 +1,65 @@
+package launcher_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/ssntp"
+)
+
+func TestMoveRefusesAnotherImage(t *testing.T) {
+	j := newJourney(t, cluster.KindContainer)
+	j.to.engine.image.Store("newer")
+	j.steps(task.MoveExpect)
+	_, err := j.step(task.MoveBegin) // the refusal may overtake its answer
+	if err == nil {
+		_, err = j.step(task.MoveCopy)
+	}
+	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "another version of image") {
+		t.Fatalf("with another image: %v", err)
+	}
+	j.isOn(j.from, j.to, "early")
+	j.plan()
+	j.attempt.Cargo.Instances[0].Start.Spec.Pull = cluster.PullAlways
+	j.seal()
+}
+
+func TestStopResumesAnArrivedGuestFirst(t *testing.T) {
+	j := newJourney(t, cluster.KindVM)
+	id := j.start.Instance
+	j.steps(moveSteps[:5]...)
+	var shutDown atomic.Bool
+	j.to.engine.stopping.Store(new(func(context.Context) { shutDown.Store(true) }))
+	j.to.send(ssntp.Stop, j.to.id.String(), payload.Stop{Instance: id, Generation: 2, Grace: cluster.Duration(patience)})
+	j.to.eventually("its stop", func() bool { return j.to.states[id].State == cluster.Stopped && j.to.states[id].Generation == 2 })
+	if !shutDown.Load() || j.to.engine.runs(id) {
+		t.Errorf("shut down: %t; it is %s", shutDown.Load(), j.to.engine.condition(id))
+	}
+}
+
+func TestDeleteFillsNewVolumesFromMovedData(t *testing.T) {
+	for target, file := range map[string]string{"/own": "file", "/": "own/file"} {
+		j := newJourney(t, cluster.KindContainer)
+		id := j.start.Instance
+		j.steps(moveSteps...)
+		v := payload.Volume{ID: uuid.NewString(), Name: "new", Content: cluster.ContentFiles, Target: target, SizeMiB: 1}
+		j.to.send(ssntp.Delete, j.to.id.String(), payload.Delete{Instance: id, Generation: 2, Volumes: []payload.Volume{v}})
+		j.to.eventually("its end", func() bool {
+			return j.to.states[id].State == cluster.Gone && slices.Contains(j.to.states[id].Volumes, v.ID)
+		})
+		if got, err := os.ReadFile(filepath.Join(j.to.volumes, v.ID, "files", file)); string(got) != "early" {
+			t.Errorf("a volume at %s has %q: %v", target, got, err)
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package launcher
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/prefill"
+	"github.com/ciaocloud/ciao/cluster/payload"
+)
+
+// An instance that was moved or restored has no record on the node before its first start, so
+// fillVolumes cannot create it. Its new volumes are filled from the data that waits for it.
+
+// fillAndDiscard carries out such an instance's Delete in its own goroutine. Repetitions are
+// dropped meanwhile.
+func (l *Launcher) fillAndDiscard(d payload.Delete) {
+	if _, already := l.busy.LoadOrStore(d.Instance, true); already {
+		return
+	}
+	l.group.Go(func() {
+		defer l.busy.Delete(d.Instance)
+		ctx, cancel := context.WithTimeout(l.life, l.config.scaled(adoptLimit))
+		defer cancel()
+		filled, err := l.fillFromWaiting(ctx, d)
+		if err == nil {
+			err = l.discardWaiting(d)
+		}
+		if err != nil {
+			l.logger.Error("cannot copy the files of a deleted instance into its new volumes; retrying", "instance", d.Instance, "error", err)
+			return // the controller repeats the command
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if known := l.tombstones.byInstance[d.Instance].volumes; known == nil {
+			l.tombstones.add(d.Instance, d.Generation, filled)
+		}
+		l.reportGone(d.Instance, d.Generation)
+	})
+}
+
+// fillFromWaiting returns the ids of the Delete's volumes that have files afterwards.
+func (l *Launcher) fillFromWaiting(ctx context.Context, d payload.Delete) (filled []string, err error) {
+	waiting, err := l.config.Restored.Waiting(d.Instance)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(waiting, func(a, b driver.OwnData) int { return cmp.Compare(a.Target, b.Target) }) // outer ones first
+	for _, v := range d.Volumes {
+		keeper, err := l.keeperOf(v)
+		if err != nil || v.Content != cluster.ContentFiles || v.ReadOnly || v.Subpath != "" {
+			continue
+		}
+		if copies := coveredBy(v.Target, waiting); len(copies) > 0 && !v.Made {
+			volume, err := l.makeVolume(ctx, v, func(string) {})
+			if err == nil {
+				err = prefill.FillVolume(ctx, volume, prefill.User{}, func(into string) (bool, error) { return true, copyAll(ctx, copies, into) })
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if place, err := keeper.Find(ctx, v.ID); err == nil && !mayBeFilled(driver.Volume{Place: place}) {
+			filled = append(filled, v.ID)
+		}
+	}
+	return filled, nil
+}
+
+// covered is a directory of waiting data, and its path in a volume.
+type covered struct{ from, to string }
+
+// coveredBy lists the waiting directories at or below a target. It follows no symbolic link.
+func coveredBy(target string, waiting []driver.OwnData) (all []covered) {
+	for _, data := range waiting {
+		if data.Place.Directory == "" {
+			continue
+		}
+		if to, err := filepath.Rel(target, data.Target); err == nil && to != "." && filepath.IsLocal(to) {
+			all = append(all, covered{data.Place.Directory, to})
+		} else if inside, err := filepath.Rel(data.Target, target); err == nil && filepath.IsLocal(inside) {
+			all = nil // it hides the outer ones
+			if isPlainDirectory(data.Place.Directory, inside) {
+				all = []covered{{filepath.Join(data.Place.Directory, inside), "."}}
+			}
+		}
+	}
+	return all
+}
+
+// isPlainDirectory reports whether a path below root is a directory, without links on the way.
+func isPlainDirectory(root, path string) bool {
+	if path == "." {
+		return true
+	}
+	info, err := os.Lstat(filepath.Join(root, path))
+	return err == nil && info.IsDir() && isPlainDirectory(root, filepath.Dir(path))
+}
+
+// copyAll copies directories into a private one. An inner directory replaces whatever an outer one
+// has at its path, so that no copy writes through a tenant's link.
+func copyAll(ctx context.Context, copies []covered, into string) error {
+	for _, c := range copies {
+		if c.to != "." {
+			if err := makePlainDirectory(into, filepath.Dir(c.to)); err != nil {
+				return err
+			}
+			if err := os.RemoveAll(filepath.Join(into, c.to)); err != nil {
+				return err
+			}
+		}
+		command := exec.CommandContext(ctx, "cp", "-dRT", "--preserve=mode,ownership,timestamps,links", "--", c.from, filepath.Join(into, c.to))
+		if err := prefill.Run(ctx, command); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func makePlainDirectory(root, path string) error {
+	if isPlainDirectory(root, path) {
+		return nil
+	}
+	if err := makePlainDirectory(root, filepath.Dir(path)); err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(root, path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Mkdir(filepath.Join(root, path), 0o755)
+}
