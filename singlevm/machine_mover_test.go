@@ -145,7 +145,7 @@ func (s *mover) collected(m api.Move) {
 				continue
 			}
 			for _, cargo := range slices.Concat(m.Instances, m.Volumes, m.Snapshots) {
-				left = slices.Concat(left, glob("*/"+cargo), glob("volumes/.snapshots/"+cargo))
+				left = slices.Concat(left, glob("*/"+cargo), glob("volumes/.snapshots/"+cargo), glob("volumes/.waiting/"+cargo))
 			}
 			for _, instance := range m.Instances {
 				if s.container(api.Instance{ID: instance, Node: id}) != "" {
@@ -161,7 +161,7 @@ func (s *mover) collected(m api.Move) {
 }
 
 // lastingAreas of a node's volumes may have entries while no task runs.
-var lastingAreas = []string{".snapshots", ".staging", ".restored", ".trash"}
+var lastingAreas = []string{".snapshots", ".staging", ".restored", ".trash", ".waiting"}
 
 // stall drops the packets of the moves to a node, and no others, until mend is called.
 func (s *mover) stall(target string) (mend func()) {
