@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -120,6 +121,24 @@ func (l *Launcher) discardWaiting(d payload.Delete) error {
 		}
 	}
 	return l.config.Restored.Forget(d.Instance)
+}
+
+// discardBrought moves waiting data that a move has brought to the trash, before a Collect task
+// erases it. It is the only copy if a restored store has missed that move.
+func (l *Launcher) discardBrought(instances []string) error {
+	for _, id := range instances {
+		if l.config.Mover == nil || !l.config.Mover.Brought(id) {
+			continue
+		}
+		// The generation only makes the deletion's id unique.
+		if err := l.discardWaiting(payload.Delete{Instance: id, Generation: uint64(time.Now().UnixMilli())}); err != nil {
+			return err
+		}
+		l.mu.Lock()
+		l.reportGone(id, 0)
+		l.mu.Unlock()
+	}
+	return nil
 }
 
 // keptOf describes an instance's data in the trash; nil if there is none.

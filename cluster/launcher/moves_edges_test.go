@@ -14,7 +14,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -62,4 +64,19 @@ func TestDeleteFillsNewVolumesFromMovedData(t *testing.T) {
 			t.Errorf("a volume at %s has %q: %v", target, got, err)
 		}
 	}
+}
+
+// A restored store that has missed the move collects the only copy.
+func TestCollectKeepsMovedDataInTheTrash(t *testing.T) {
+	j := newJourney(t, cluster.KindContainer)
+	id, streams, configure := j.start.Instance, &exchange{users: map[string]chan stream.Conn{}}, j.to.config
+	j.to.config = func(c *launcher.Config) { configure(c); c.Streams = streams }
+	j.to.restart()
+	j.steps(moveSteps...)
+	j.to.send(ssntp.OpenStream, j.to.id.String(), payload.OpenStream{Stream: id, Secret: "secret", Controller: "controller:8889", Task: true})
+	result, err := task.Call(t.Context(), <-streams.user(id), task.Request{Collect: &task.Collect{Instances: []string{id}}}, nil)
+	if err != nil || len(result.Stock.Instances) > 0 {
+		t.Fatalf("the node still has %v: %v", result.Stock.Instances, err)
+	}
+	j.to.eventually("a report of the kept data", func() bool { return j.to.states[id].Kept != nil })
 }

@@ -90,6 +90,10 @@ func (h host) run(ctx context.Context, request task.Request, report task.Report)
 		return h.launcher.config.Mover.Step(ctx, *request.Move, report)
 	case h.launcher.config.Worker == nil:
 		return task.Result{}, fmt.Errorf("%w: this node does not store data", cluster.ErrInvalid)
+	case request.Collect != nil:
+		if err := h.launcher.discardBrought(request.Collect.Instances); err != nil {
+			return task.Result{}, err
+		}
 	}
 	return h.launcher.config.Worker.Run(ctx, h, request, report)
 }
