@@ -84,10 +84,10 @@ func (s *session) subcommands(verb string, others ...*cli.Command) (commands []*
 // sharedLines put several nouns on one line, so that their verb's help fits on a screen.
 var sharedLines = []struct{ verb, nouns, text string }{
 	{"list", "services revisions", "List services, or the revisions of one"},
-	{"list", "routes domains", "List the routes of services, or the domains that they can use"},
+	{"list", "routes domains", "List the routes of services, or the domains for them"},
 	{"list", "projects sources", "List projects, or those whose files are stored"},
 	{"list", "deletions snapshots restores moves", "List deleted data, snapshots, or recent restores or moves"},
-	{"list", "secrets logins ssh-keys", "List secrets or registry logins, without values, or SSH keys"},
+	{"list", "secrets logins ssh-keys", "List secrets or logins, without values, or SSH keys"},
 	{"list", "repositories backups", "List backups, and the repositories that hold them"},
 	{"list", "nodes controllers", "List the nodes, or the controllers (operator)"},
 	{"list", "pools external-ips", "List the pools of external IPs, or the tenant's addresses"},
@@ -101,7 +101,7 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"show", "deletion snapshot restore move", "Show details of deleted data, snapshots, restores or moves"},
 	{"show", "project source", "Show details of projects, or of their stored files"},
 	{"show", "secret login", "Show details of secrets or registry logins"},
-	{"show", "repository backup", "Show details of repositories, or of backups and how restic reads them"},
+	{"show", "repository backup", "Show repositories, or backups and how restic reads them"},
 	{"delete", "secret source", "Delete secrets that nothing uses, or the stored files of projects"},
 	{"delete", "repository backup", "Stop using repositories, which keep their backups; or remove backups"},
 	{"delete", "user api-key", "Delete users with all their credentials, or revoke API keys (owner)"},

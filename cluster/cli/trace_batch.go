@@ -27,7 +27,7 @@ type tracedBatch struct {
 
 func (s *session) listTraces() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name: "traces", Aliases: []string{"trace"}, Usage: "List the batches of instances that have the label trace=LABEL",
+		Name: "traces", Aliases: []string{"trace"}, Usage: "List the batches of instances with the label trace=LABEL",
 		UsageText: "  ciao list traces",
 		Action: listed(s, user, terminal.Columns[tracedBatch]("label, instances", nil), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) (batches []tracedBatch, err error) {
 			all, err := c.Instances(ctx, client.InstanceFilter{})
