@@ -96,7 +96,7 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	status := []string{
 		"Desired", "State", "Changed", "Generation", "Node", "Bound", "Underlay", "Replacement", "Retired",
 		"Reason", "Refusals", "ExitCode", "Restarts", "Explanation", "ImageVolumes", "AgentLost", "Probe", "Check",
-		"Cause", "Root", "Purge", "Resize", "Restoring", "Routed", "Displaced",
+		"Cause", "Root", "Purge", "Resize", "Restoring", "Routed", "Displaced", "Departing", "Drained", "Resuming", "Arriving",
 	}
 	f := newFixture(t)
 	f.red.Permissions.PrivilegedContainers = true
