@@ -101,7 +101,7 @@ func (m *machineFirewall) follow(ctx context.Context) {
 func portsToOpen(c config.Cluster) []string {
 	ports := slices.Clone(c.Network.Open)
 	addresses := []string{c.Scheduler.Metrics, c.Launcher.Metrics, c.Web.Listen}
-	if !c.Network.Isolated {
+	if !c.Network.Isolated && !c.Edge.Enabled() { // an edge member has no other node
 		addresses = append(addresses, ":"+strconv.Itoa(int(movePort(c))))
 	}
 	for _, address := range addresses {
