@@ -34,7 +34,7 @@ bootcmd:
 
 const (
 	liveMoves   = 5
-	liveDiskMiB = 256 // of both disks
+	liveDiskMiB = 1024 // of both disks; the size of the image
 )
 
 // moveLive compares live moves with migrations of bare QEMU over Unix sockets, of the same guest.
