@@ -68,6 +68,11 @@ func (d *Driver) CheckBlueprint(ctx context.Context, encoded json.RawMessage) er
 	if err != nil {
 		return err
 	}
+	// Only a refusal needs a fresh description. If QEMU has changed for the worse, it refuses the
+	// machine itself, before the guest pauses.
+	if known := d.host.Load(); known != nil && b.fits(*known, codeBytes()) == nil {
+		return nil
+	}
 	accelerator, err := d.choose(ctx)
 	if err != nil {
 		return err
@@ -81,6 +86,7 @@ func (d *Driver) CheckBlueprint(ctx context.Context, encoded json.RawMessage) er
 	if err != nil {
 		return driver.Classify(cluster.Wrap(err, "describe the node's QEMU"))
 	}
+	d.host.Store(&host)
 	return b.fits(host, codeBytes())
 }
 

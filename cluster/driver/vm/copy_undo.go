@@ -98,9 +98,9 @@ func (d *Driver) undoCopy(ctx context.Context, c carrier, record copyRecord) err
 	case stopping:
 		err = d.finishShutdown(ctx, c, record)
 	case migrating:
-		err = cmp.Or(d.cancelMigration(ctx, c), d.dropMirrors(ctx, c))
+		err = cmp.Or(d.cancelMigration(ctx, c), d.dropMirrors(ctx, c), d.restoreCPULimit(ctx, c))
 	default:
-		err = cmp.Or(d.resume(ctx, c, record), d.dropMirrors(ctx, c))
+		err = cmp.Or(d.resume(ctx, c, record), d.dropMirrors(ctx, c), d.restoreCPULimit(ctx, c))
 	}
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 )
 
@@ -200,6 +201,9 @@ func (e *emigrant) sendRunning(ctx context.Context) (err error) {
 }
 
 func (e *emigrant) depart(ctx context.Context) error {
+	if err := cgroup.LimitCPU(cgroup.Root, e.driver.Group(e.carrier.ID), e.described.VCPUs+migrationCPU); err != nil {
+		return err
+	}
 	if err := e.carrier.talk(ctx, func(monitor *qemu.Monitor) error { return e.sortDisks(ctx, monitor) }); err != nil {
 		return err
 	}

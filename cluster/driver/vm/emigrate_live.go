@@ -19,7 +19,8 @@ const (
 	patientPasses = 5
 	maxPasses     = 30
 
-	// migrationCPU is added to QEMU's limit, so that a busy guest does not starve its migration.
+	// migrationCPU is added to QEMU's limit, so that a busy guest and its migration do not starve
+	// each other.
 	migrationCPU = cluster.VCPU
 )
 
@@ -35,10 +36,7 @@ func (e *emigrant) migrate(ctx context.Context, hardware qemu.Hardware) error {
 	if err := e.record.set(migrating); err != nil {
 		return err
 	}
-	group := e.driver.Group(e.carrier.ID)
-	err := cmp.Or(
-		e.driver.allowStreams(e.carrier, qemu.Accelerator{Kind: hardware.Accelerator}, e.described, len(e.mirrored)+1),
-		cgroup.LimitCPU(cgroup.Root, group, e.described.VCPUs+migrationCPU))
+	err := e.driver.allowStreams(e.carrier, qemu.Accelerator{Kind: hardware.Accelerator}, e.described, len(e.mirrored)+1)
 	if err != nil {
 		return err
 	}
@@ -137,7 +135,7 @@ func (e *emigrant) switchOver(ctx context.Context, monitor *qemu.Monitor) error 
 // cancelMigration resumes a guest at any stage of its migration, even if ctx has ended.
 func (d *Driver) cancelMigration(ctx context.Context, c carrier) error {
 	return d.undo(ctx, c, func(ctx context.Context) error {
-		err := c.talk(ctx, func(monitor *qemu.Monitor) error {
+		return c.talk(ctx, func(monitor *qemu.Monitor) error {
 			if err := monitor.CancelMigration(ctx); err != nil {
 				return err
 			}
@@ -147,9 +145,12 @@ func (d *Driver) cancelMigration(ctx context.Context, c carrier) error {
 			}
 			return err
 		})
-		if err != nil {
-			return err
-		}
+	})
+}
+
+// restoreCPULimit takes migrationCPU back.
+func (d *Driver) restoreCPULimit(ctx context.Context, c carrier) error {
+	return d.undo(ctx, c, func(context.Context) error {
 		described, err := c.describe()
 		if err != nil {
 			return err

@@ -281,6 +281,7 @@ func TestMigrationFailures(t *testing.T) {
 	last := c.advances(t, 0)
 	target := newBench(t)
 	small, _ := require.Disk(t, 16<<20)
+	quota := c.limited(t, c.instance).quota
 	broken := errors.New("broken")
 	// On a slow machine a short MaxPause can also fail an earlier step, so any error will do.
 	errStalled := errors.New("stalled")
@@ -331,6 +332,9 @@ func TestMigrationFailures(t *testing.T) {
 			}
 			require.NoError(t, c.reopen(t, c.config.Instances).Stay(t.Context(), j.id))
 			c.untouched(t)
+			if now := c.limited(t, c.instance).quota; now != quota {
+				t.Errorf("the guest's CPU quota is %s, was %s", now, quota)
+			}
 		})
 	}
 	c.advances(t, last)

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
@@ -53,6 +54,8 @@ type Driver struct {
 
 	trial       sync.Mutex
 	accelerator qemu.Accelerator // after it was chosen
+
+	host atomic.Pointer[qemu.Host] // the last description of the node's QEMU
 }
 
 var (
