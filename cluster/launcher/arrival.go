@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -291,41 +290,6 @@ func (j *job) succeed(ctx context.Context, v payload.Volume, status func() (driv
 		return false, err
 	}
 	return true, cluster.Wrap(successor.Succeed(ctx, v.ID, v.Token, holders), "volume %s", v.Name)
-}
-
-// adoptCovered installs the VOLUME directories of a container that has moved, if a volume covers
-// one of them. A container has such a directory only if it first existed without the volume, so
-// this creates it that way, in the previous generation.
-func (j *job) adoptCovered(ctx context.Context, instance driver.Instance, tell func(step, message string)) error {
-	config := &j.launcher.config
-	if instance.Kind != cluster.KindContainer || config.Mover == nil || config.Restored == nil || !config.Mover.Brought(instance.ID) {
-		return nil
-	}
-	waiting, err := config.Restored.Waiting(instance.ID)
-	if err != nil || !covers(instance.Volumes, waiting) {
-		return err
-	}
-	status, err := j.driver.Status(ctx, instance.ID)
-	if err != nil || status.Condition != driver.Absent && status.Generation >= instance.Generation {
-		return err
-	}
-	instance.Generation, instance.Volumes = instance.Generation-1, nil
-	if err := j.driver.Create(ctx, instance, tell); err != nil {
-		return err
-	}
-	return j.adopt(ctx)
-}
-
-// covers reports whether a volume is mounted at or above one of the directories.
-func covers(volumes []driver.Volume, own []driver.OwnData) bool {
-	for _, v := range volumes {
-		for _, data := range own {
-			if inside, err := filepath.Rel(v.Target, data.Target); err == nil && filepath.IsLocal(inside) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // awaited lists the instances that have data on the node, but no owner yet.

@@ -96,6 +96,9 @@ func (j *job) createToFill(ctx context.Context) error {
 	if instance.Secrets, err = j.secretsDirectory(); err != nil {
 		return err
 	}
+	if err := j.adoptBeforeMounts(ctx, instance, quiet); err != nil {
+		return err
+	}
 	return j.driver.Create(ctx, instance, quiet)
 }
 

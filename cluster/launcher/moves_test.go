@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -51,8 +52,14 @@ func (d *carrying) HasPausedArrival(id string) bool { return d.condition(id) == 
 
 func (d *carrying) own(id string) string { return filepath.Join(d.directory, id) }
 
-// Create gives a new container its directory, unless a volume covers that.
+// Create gives a new container its directory, unless a volume covers that. It fills empty volumes
+// at or below /own from an existing directory.
 func (d *carrying) Create(ctx context.Context, i driver.Instance, progress func(step, message string)) error {
+	for _, v := range i.Volumes {
+		if inside, overlaps := strings.CutPrefix(v.Target, "/own"); overlaps {
+			_ = os.CopyFS(v.Place.Directory, os.DirFS(d.own(i.ID)+inside)) // it overwrites nothing
+		}
+	}
 	if i.Kind == cluster.KindContainer && !slices.ContainsFunc(i.Volumes, func(v driver.Volume) bool { return v.Target == "/own" }) {
 		_ = os.Mkdir(d.own(i.ID), 0o755)
 	}
@@ -78,10 +85,10 @@ func (d *carrying) OwnData(_ context.Context, id string) ([]driver.OwnData, erro
 }
 
 func (d *carrying) Adopt(_ context.Context, id string, data driver.OwnData) error {
-	if os.Remove(d.own(id)) != nil {
+	if _, err := os.Stat(d.own(id)); err != nil {
 		return nil // a volume covers it
 	}
-	return os.Rename(data.Place.Directory, d.own(id))
+	return errors.Join(os.RemoveAll(d.own(id)), os.Rename(data.Place.Directory, d.own(id)))
 }
 
 func (d *carrying) Blueprint(context.Context, string) (json.RawMessage, error) {

@@ -177,7 +177,7 @@ func (j *job) create(ctx context.Context) error {
 		return err
 	}
 	tell(string(create), "")
-	if err := j.adoptCovered(ctx, instance, tell); err != nil {
+	if err := j.adoptBeforeMounts(ctx, instance, tell); err != nil {
 		return err
 	}
 	if err := j.driver.Create(ctx, instance, tell); err != nil {

@@ -33,7 +33,8 @@ const adoptLimit = 12 * time.Hour
 
 // adopts reports whether the operation will adopt restored data.
 func (j *job) adopts() bool {
-	if j.launcher.config.Restored == nil || j.operation != create && j.operation != start {
+	creates := j.operation == create || j.operation == remove && len(j.record.Fill) > 0
+	if j.launcher.config.Restored == nil || !creates && j.operation != start {
 		return false
 	}
 	waiting, _ := j.launcher.config.Restored.Waiting(j.record.ID) // adopt reports an error

@@ -16,11 +16,52 @@ import (
 	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
-// An instance that was moved or restored has no record on the node before its first start, so
-// fillVolumes cannot create it. Its new volumes are filled from the data that waits for it.
+// The VOLUME directories of a moved or restored container wait in the worker's area until the
+// container adopts them. A new volume that covers such data must be filled from it, not from the
+// image or from the container's previous files.
 
-// fillAndDiscard carries out such an instance's Delete in its own goroutine. Repetitions are
-// dropped meanwhile.
+// adoptBeforeMounts adopts the waiting data before the driver mounts the instance's volumes, if an
+// empty volume overlaps that data, or if any volume covers moved data, which has no other copy. A
+// container gets a VOLUME directory only if no volume covers it, so a missing container is first
+// created without volumes, in the previous generation.
+func (j *job) adoptBeforeMounts(ctx context.Context, instance driver.Instance, tell func(step, message string)) error {
+	config := &j.launcher.config
+	if instance.Kind != cluster.KindContainer || config.Restored == nil || len(instance.Volumes) == 0 {
+		return nil
+	}
+	waiting, err := config.Restored.Waiting(instance.ID)
+	if err != nil || len(waiting) == 0 {
+		return err
+	}
+	moved := config.Mover != nil && config.Mover.Brought(instance.ID)
+	affects := func(v driver.Volume) bool {
+		covers := slices.ContainsFunc(waiting, func(data driver.OwnData) bool { return isWithin(data.Target, v.Target) })
+		inside := slices.ContainsFunc(waiting, func(data driver.OwnData) bool { return isWithin(v.Target, data.Target) })
+		return covers && moved || (covers || inside) && mayBeFilled(v)
+	}
+	if !slices.ContainsFunc(instance.Volumes, affects) {
+		return nil
+	}
+	status, err := j.driver.Status(ctx, instance.ID)
+	// Generation 0 may be a temporary container that an interrupted Create has left.
+	if err == nil && (status.Condition == driver.Absent || status.Generation == 0) {
+		instance.Generation, instance.Volumes = instance.Generation-1, nil
+		err = j.driver.Create(ctx, instance, tell)
+	}
+	if err != nil {
+		return err
+	}
+	return j.adopt(ctx)
+}
+
+// isWithin reports whether a path is a directory or lies below it.
+func isWithin(path, directory string) bool {
+	relative, err := filepath.Rel(directory, path)
+	return err == nil && filepath.IsLocal(relative)
+}
+
+// fillAndDiscard deletes an instance that has waiting data but no record, so that fillVolumes
+// cannot create it. It runs in its own goroutine, and ignores repeated commands meanwhile.
 func (l *Launcher) fillAndDiscard(d payload.Delete) {
 	if _, already := l.busy.LoadOrStore(d.Instance, true); already {
 		return
