@@ -17,24 +17,39 @@ import (
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/stream"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-func TestMoveRefusesAnotherImage(t *testing.T) {
-	j := newJourney(t, cluster.KindContainer)
-	j.to.engine.image.Store("newer")
+// isRefused expects a conflict before anything stops, and plans the next attempt.
+func (j *journey) isRefused(reason string) {
+	j.Helper()
 	j.steps(task.MoveExpect)
 	_, err := j.step(task.MoveBegin) // the refusal may overtake its answer
 	if err == nil {
 		_, err = j.step(task.MoveCopy)
 	}
-	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "another version of image") {
-		t.Fatalf("with another image: %v", err)
+	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), reason) {
+		j.Fatalf("got %v, want a conflict with %q", err, reason)
 	}
 	j.isOn(j.from, j.to, "early")
 	j.plan()
+}
+
+func TestMoveRefusesAnotherImage(t *testing.T) {
+	j := newJourney(t, cluster.KindContainer)
+	j.to.engine.image.Store("newer")
+	j.isRefused("another version of image")
 	j.attempt.Cargo.Instances[0].Start.Spec.Pull = cluster.PullAlways
 	j.seal()
+}
+
+func TestMoveRefusesDataWithoutAVolumeInTheImage(t *testing.T) {
+	j := newJourney(t, cluster.KindContainer)
+	j.to.engine.plain.Store(true)
+	j.isRefused("no longer declares")
+	require.NoError(t, os.Remove(j.files(j.from)[1]))
+	j.seal() // an empty directory is no obstacle
 }
 
 func TestStopResumesAnArrivedGuestFirst(t *testing.T) {

@@ -42,6 +42,14 @@ type carrying struct {
 	directory string
 	stopping  atomic.Pointer[func(context.Context)] // called in each Stop of a running instance
 	image     atomic.Value                          // what every tag means; a string
+	plain     atomic.Bool                           // the image no longer declares /own
+}
+
+func (d *carrying) DeclaredVolumes(context.Context, driver.Instance) ([]string, bool, error) {
+	if d.plain.Load() {
+		return nil, true, nil
+	}
+	return []string{"/own"}, true, nil
 }
 
 func (d *carrying) IdentifyImage(context.Context, driver.Instance) ([]string, error) {

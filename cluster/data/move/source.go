@@ -195,6 +195,11 @@ func (s *source) describe(ctx context.Context) (live bool, err error) {
 		if s.manifest.Images[i.Start.Instance], err = s.identifyImage(ctx, i.Start); err != nil {
 			return false, err
 		}
+		if i.Start.Image != nil { // the target's engine loads an uploaded image only at the start
+			if err := s.checkDeclared(ctx, i.Start, s.manifest.Parts); err != nil {
+				return false, err
+			}
+		}
 	}
 	var migrating []string
 	for n, one := range s.manifest.VMs {

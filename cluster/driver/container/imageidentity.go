@@ -40,6 +40,22 @@ func (d *Driver) IdentifyImage(ctx context.Context, instance driver.Instance) ([
 	return identities(running), nil
 }
 
+// DeclaredVolumes returns the absolute VOLUME paths of the image that a new container of an instance
+// would use. It pulls nothing; known is false if the engine lacks the image.
+func (d *Driver) DeclaredVolumes(ctx context.Context, instance driver.Instance) (paths []string, known bool, err error) {
+	_, found, usable, err := d.images.usableImage(ctx, instance)
+	if err != nil || !usable {
+		return nil, false, err
+	}
+	if found, err = d.images.configs.complete(ctx, found); err != nil {
+		return nil, false, classify("image "+instance.Spec.Image, err)
+	}
+	for _, name := range declaredBy(found) {
+		paths = append(paths, absolute(name))
+	}
+	return paths, true, nil
+}
+
 // identities returns an image's id, which depends on the image store, its digests, which only a
 // pulled image has, and a hash of its layers, which depends on the architecture.
 func identities(found image.InspectResponse) (all []string) {

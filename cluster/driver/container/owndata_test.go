@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -22,6 +23,9 @@ func TestOwnDataIsListedAndAdopted(t *testing.T) {
 		t.Fatalf("own data: %+v, %v", own, err)
 	}
 	wantFile(t, driver.Volume{Place: own[0].Place}, "seed", "seed\n")
+	if paths, known, err := n.driver.DeclaredVolumes(t.Context(), c.instance); !known || !slices.Equal(paths, []string{"/srv/covered", "/srv/db"}) {
+		t.Errorf("declared: %v, %t, %v", paths, known, err)
+	}
 
 	adopt := func(parent, target, row string) error {
 		files := filepath.Join(parent, row)
