@@ -307,11 +307,13 @@ func (l *Launcher) awaited() (ids []string) {
 	return slices.DeleteFunc(ids, func(id string) bool { return l.owners[id] != nil })
 }
 
-// hasDataOf reports whether a move has brought an instance's own data or one of its volumes. Such
-// an instance belongs to the node, although it has no record there before its first start.
-func (c Config) hasDataOf(s *payload.Start) bool {
+// mayHaveMovedHere reports whether an instance without a record may belong to the node after a move.
+// That is so if the node has its own data or one of its volumes. A member of a `together` group may
+// have moved without any data, but then it is past its first generation.
+func (c Config) mayHaveMovedHere(s *payload.Start) bool {
 	brought := func(v payload.Volume) bool { return cluster.ValidID(v.ID) && c.Mover.Token(v.ID) > 0 }
-	return c.Mover != nil && (c.Mover.Brought(s.Instance) || slices.ContainsFunc(s.Volumes, brought))
+	grouped := s.Spec.Requirements.Together != "" && s.Generation > 1
+	return c.Mover != nil && (grouped || c.Mover.Brought(s.Instance) || slices.ContainsFunc(s.Volumes, brought))
 }
 
 // tokensOf returns the tokens of those volumes that a move has brought.

@@ -9,18 +9,21 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// An instance with local data starts in place on an evacuated node, even if it has never run there.
+// A moved instance starts in place on an evacuated node, even if it has never run there.
 func TestMovedInstanceStartsDuringMaintenance(t *testing.T) {
-	for _, data := range []string{"a volume", "own data"} {
-		t.Run(data, func(t *testing.T) {
+	for _, tie := range []string{"a volume", "own data", "a group"} {
+		t.Run(tie, func(t *testing.T) {
 			t.Parallel()
 			j := newJourney(t, cluster.KindContainer)
-			if data == "a volume" {
+			if tie != "own data" {
 				require.NoError(t, os.RemoveAll(j.from.engine.own(j.start.Instance)))
 			}
 			j.steps(moveSteps...)
-			if data == "own data" {
-				j.attempt.Cargo.Instances[0].Start.Volumes = nil
+			if tie != "a volume" {
+				j.start.Volumes = nil
+			}
+			if tie == "a group" {
+				j.start.Spec.Requirements.Together = "group"
 			}
 			j.to.send(ssntp.Evacuate, j.to.id.String(), struct{}{})
 			j.arrive()
