@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/move/movehost"
@@ -23,7 +22,7 @@ type arrival struct {
 	installed bool // guarded by launcher.mu
 }
 
-// newcomer is an instance of an arrival. It has no owner yet. Launcher.mu guards it.
+// newcomer is an instance that is moving to the node, and has no owner yet. Launcher.mu guards it.
 type newcomer struct {
 	arrival   *arrival
 	start     payload.Start // zero after a restart of the launcher
@@ -92,7 +91,7 @@ func (l *Launcher) restoreNewcomer(r record) bool {
 	return true
 }
 
-// job returns a job for an instance of the arrival, as after its Start.
+// job returns a job whose record describes an instance as its Start will.
 func (a *arrival) job(id string) (*job, error) {
 	l := a.launcher
 	l.mu.Lock()
@@ -245,53 +244,6 @@ func (a *arrival) release() {
 	}
 }
 
-// arrived describes the live migration that has brought a VM.
-type arrived struct {
-	Generation uint64 `json:"generation"` // in which it continues
-	// by volume in shared storage: the clients of the migration's source
-	Holders map[string][]string `json:"holders,omitempty"`
-	// the record has the tokens of that generation, from its Start
-	Started bool `json:"started,omitempty"`
-}
-
-// resumeLimit bounds resumeToStop, before the time scale. It is part of the stop's deadline.
-const resumeLimit = 15 * time.Second
-
-// resumeToStop resumes a guest that is still paused after a live migration, so that it can shut
-// down. After an error, the stop kills it.
-func (j *job) resumeToStop(ctx context.Context) error {
-	r := &j.record
-	holder, able := j.driver.(interface{ HasPausedArrival(id string) bool })
-	if !able || r.Want != cluster.WantStopped || j.grace() <= time.Duration(cluster.AtOnce) || !holder.HasPausedArrival(r.ID) {
-		return nil
-	}
-	shared := slices.ContainsFunc(r.Volumes, func(v payload.Volume) bool { return v.Storage == cluster.StorageCeph })
-	if r.Arrived.Generation != r.Generation || shared && !r.Arrived.Started {
-		return errors.New("the stop came before the node could take over its volumes")
-	}
-	ctx, cancel := context.WithTimeout(ctx, j.launcher.config.scaled(resumeLimit))
-	defer cancel()
-	if err := errors.Join(j.takeVolumes(ctx), j.markUsed(r.Volumes)); err != nil {
-		return err
-	}
-	return j.startCarrier(ctx)
-}
-
-// succeed takes over a volume in shared storage from the source of a live migration, if the paused
-// guest has it open. It reports whether that is the case.
-func (j *job) succeed(ctx context.Context, v payload.Volume, status func() (driver.Status, error)) (bool, error) {
-	holders, migrated := j.record.Arrived.Holders[v.ID]
-	successor, able := j.launcher.config.Ceph.(storage.Successor)
-	if !migrated || !able || j.record.Arrived.Generation != j.record.Generation {
-		return false, nil
-	}
-	now, err := status()
-	if err != nil || now.Condition != driver.Created {
-		return false, err
-	}
-	return true, cluster.Wrap(successor.Succeed(ctx, v.ID, v.Token, holders), "volume %s", v.Name)
-}
-
 // awaited lists the instances that have data on the node, but no owner yet.
 func (l *Launcher) awaited() (ids []string) {
 	if keeper, ok := l.config.Restored.(interface{ Awaited() []string }); ok {
@@ -307,16 +259,16 @@ func (l *Launcher) awaited() (ids []string) {
 	return slices.DeleteFunc(ids, func(id string) bool { return l.owners[id] != nil })
 }
 
-// mayHaveMovedHere reports whether an instance without a record may belong to the node after a move.
-// That is so if the node has its own data or one of its volumes. A member of a `together` group may
-// have moved without any data, but then it is past its first generation.
+// mayHaveMovedHere reports whether an instance without a record may belong to the node after a
+// move. That is so if the node has its own data or one of its volumes. A member of a `together`
+// group may have moved without any data, but then it is past its first generation.
 func (c Config) mayHaveMovedHere(s *payload.Start) bool {
 	brought := func(v payload.Volume) bool { return cluster.ValidID(v.ID) && c.Mover.Token(v.ID) > 0 }
 	grouped := s.Spec.Requirements.Together != "" && s.Generation > 1
 	return c.Mover != nil && (grouped || c.Mover.Brought(s.Instance) || slices.ContainsFunc(s.Volumes, brought))
 }
 
-// tokensOf returns the tokens of those volumes that a move has brought.
+// tokensOf returns the tokens of those volumes that a move has installed.
 func (c Config) tokensOf(volumes []string) (tokens map[string]uint64) {
 	if c.Mover == nil {
 		return nil

@@ -23,8 +23,8 @@ func (h moveHost) Name() string { return "node " + h.launcher.config.Hostname }
 // Driver implements movehost.Host.
 func (h moveHost) Driver(kind cluster.Kind) driver.Driver { return h.launcher.drivers[kind] }
 
-// departure implements movehost.Departure. Its claim keeps other instances and tasks from the data,
-// and the machines of its own instances are frozen.
+// departure implements movehost.Departure. Its claim excludes other instances and tasks from the
+// data, and the state machines of its own instances are frozen.
 type departure struct {
 	launcher  *Launcher
 	instances []string
@@ -70,7 +70,7 @@ func (h moveHost) Freeze(ctx context.Context, instances []task.MovingInstance, v
 	return d, nil
 }
 
-// hold waits until nobody else has a claim on the cargo, and claims it.
+// hold waits until nobody else has a claim on the instances and volumes, and claims them.
 func (d *departure) hold(ctx context.Context, volumes []string, cancel context.CancelCauseFunc) error {
 	l, ids := d.launcher, slices.Concat(d.instances, volumes)
 	for {
@@ -94,8 +94,7 @@ func (d *departure) hold(ctx context.Context, volumes []string, cancel context.C
 	}
 }
 
-// errChanged is the error of an attempt whose cargo is no longer as the controller has described
-// it.
+// errChanged returns the error for an instance that no longer matches the controller's description.
 func errChanged(name, what string) error {
 	return cluster.WithCause(fmt.Errorf("%w: instance %s %s during the move; try again", cluster.ErrConflict, name, what), cluster.CauseInterrupted)
 }
@@ -120,7 +119,7 @@ func (d *departure) checkOthers(ctx context.Context, volumes []string) error {
 	return nil
 }
 
-// freeze freezes an instance's machine, and compares the instance with its description.
+// freeze freezes an instance's state machine, and compares the instance with its description.
 func (d *departure) freeze(ctx context.Context, i task.MovingInstance) error {
 	l, name := d.launcher, i.Start.Name
 	l.mu.Lock()
@@ -340,7 +339,7 @@ func (o *owner) interruptMove() {
 	}
 }
 
-// checkStays refuses a command or a copy in a frozen instance. Its effects might not move.
+// checkStays refuses exec and cp in a frozen instance, because their writes might not be copied.
 func (l *Launcher) checkStays(instance string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

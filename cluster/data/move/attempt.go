@@ -20,13 +20,13 @@ import (
 // removes files, so it needs no free space.
 //
 //	ID/attempt.json         a record; without it the directory is a leftover
-//	ID/mark                 the source is sealed, or the target's copy is complete
+//	ID/prepared             the source is sealed, or the target's copy is complete
 //	ID/volumes/VOLUME/      on the target: the staged data, which Install renames
 //	ID/snapshots/SNAPSHOT/
 //	ID/instances/INSTANCE/  own data, in the layout of the worker's waiting area
 const (
 	recordFile   = "attempt.json"
-	markFile     = "mark"
+	preparedFile = "prepared"
 	volumesDir   = "volumes"
 	snapshotsDir = "snapshots"
 	instancesDir = "instances"
@@ -38,26 +38,27 @@ type record struct {
 	VMs      []string `json:"vms,omitempty"`      // ids of the instances that a driver.Migrator sends
 }
 
-// attempt is a node's state of an attempt. Its session owns it until ended is closed, and then the
-// holder of its lock in Mover.settling. They change its first group of fields under Mover.mu.
+// attempt is a node's state of an attempt. Its session owns it until ended is closed; afterwards
+// the holder of its lock in Mover.settling does. The owner changes the first group of fields only
+// while it holds Mover.mu.
 type attempt struct {
 	record
 	directory string
-	marked    bool
+	prepared  bool  // preparedFile exists
 	placed    bool  // Install has renamed everything
-	promised  int64 // bytes of the disk that the target's copy needs
+	promised  int64 // bytes of disk space reserved for the target's copy
 
 	departure movehost.Departure // nil until the source has frozen its instances
-	arrival   movehost.Arrival   // nil until the target has reserved room
+	arrival   movehost.Arrival   // nil until the target has reserved resources
 
-	cancel context.CancelCauseFunc // of the session; nil if an earlier process had it
+	cancel context.CancelCauseFunc // of the session; nil for a recovered attempt
 	ended  chan struct{}
 	calls  chan *call // the source's next steps
 }
 
 func (m *Mover) area() string { return m.config.Volumes.AreaPath(worker.MovesArea) }
 
-// newAttempt checks the ids of a step's cargo, because they become file names.
+// newAttempt validates the ids in a step, because they become file names.
 func (m *Mover) newAttempt(step task.Move) (*attempt, error) {
 	a := &attempt{directory: filepath.Join(m.area(), step.Attempt)}
 	a.Attempt = task.Attempt{ID: step.Attempt, From: step.Ticket.From, To: step.Ticket.To, Volumes: localVolumes(step.Cargo)}
@@ -104,13 +105,13 @@ func (m *Mover) save(a *attempt, next record) error {
 	return nil
 }
 
-// mark seals the source, or declares the target's copy complete.
-func (m *Mover) mark(a *attempt) error {
-	err := os.WriteFile(a.path(markFile), nil, 0o600)
+// prepare durably records that the source is sealed, or that the target's copy is complete.
+func (m *Mover) prepare(a *attempt) error {
+	err := os.WriteFile(a.path(preparedFile), nil, 0o600)
 	if err == nil {
 		err = statefile.SyncDirectory(a.directory)
 	}
-	m.update(func() { a.marked = err == nil })
+	m.update(func() { a.prepared = err == nil })
 	return cluster.DiskFull(m.host.Name(), err)
 }
 
@@ -126,7 +127,7 @@ func (a *attempt) unlink(name string) error {
 	return err
 }
 
-// erase removes all that is left of an attempt.
+// erase removes an attempt's directory, and unregisters the attempt.
 func (m *Mover) erase(a *attempt) error {
 	if err := a.unlink(recordFile); err != nil {
 		return err
@@ -156,64 +157,4 @@ func makeDirectory(name string) error {
 func exists(name string) bool {
 	_, err := os.Lstat(name)
 	return !errors.Is(err, fs.ErrNotExist)
-}
-
-// Recover implements movehost.Mover. It fails for an unreadable record, which may be that of a
-// seal.
-func (m *Mover) Recover(ctx context.Context, host movehost.Host) error {
-	m.life, m.host = ctx, host
-	entries, err := os.ReadDir(m.area())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read the node's moves: %w", err)
-	}
-	var installed, others []*attempt
-	for _, entry := range entries {
-		if !entry.IsDir() {
-			continue
-		}
-		a := &attempt{directory: filepath.Join(m.area(), entry.Name())}
-		if a.record, err = statefile.ReadJSON[record](a.path(recordFile)); errors.Is(err, fs.ErrNotExist) {
-			a.ID = entry.Name()
-		} else if err != nil {
-			return fmt.Errorf("%w; repair the file, or move its directory away if `ciao list moves` shows no unfinished move", err)
-		} else {
-			a.marked = exists(a.path(markFile))
-		}
-		if m.attempts[a.ID] = a; a.Installed {
-			installed = append(installed, a)
-		} else {
-			others = append(others, a)
-		}
-	}
-	for _, a := range append(installed, others...) { // a later attempt may have the same instances
-		m.recover(a)
-	}
-	return nil
-}
-
-func (m *Mover) recover(a *attempt) {
-	if a.Outgoing {
-		a.departure = m.host.Frozen(a.Instances, a.Volumes, a.marked)
-		return
-	}
-	if a.arrival = m.host.Reserved(a.Instances); !a.Installed {
-		return
-	}
-	if err := m.place(m.life, a); err != nil {
-		m.config.Logger.Error("cannot install the data of a move; the controller retries", "attempt", a.ID, "error", err)
-	}
-}
-
-// Run implements movehost.Mover.
-func (m *Mover) Run() {
-	m.mu.Lock()
-	for _, a := range m.attempts {
-		if a.cancel == nil && !a.marked {
-			m.group.Go(func() { m.collect(a) })
-		}
-	}
-	m.mu.Unlock()
-	<-m.life.Done()
-	m.update(func() {}) // open has either started its session, or starts none
-	m.group.Wait()
 }

@@ -26,9 +26,9 @@ const (
 type milestone string
 
 const (
-	accepted milestone = "accepted" // it has reserved room
-	prepared milestone = "prepared" // it has the images
-	complete milestone = "complete" // its copy is durable and marked
+	accepted milestone = "accepted" // it has reserved resources and disk space
+	fetched  milestone = "fetched"  // it has the images
+	complete milestone = "complete" // its copy is durable, and it is prepared
 )
 
 type notice struct {
@@ -82,7 +82,7 @@ func newControl(conn net.Conn) control {
 // partStream names the stream of a manifest's part.
 func partStream(index int) string { return "part-" + strconv.Itoa(index) }
 
-// vmStreams gives a manifest's VM its own names for streams.
+// vmStreams returns the streams of a manifest's VM, whose names get a unique prefix.
 func vmStreams(link *transfer.Link, index int) driver.Streams {
 	return func(ctx context.Context, name string) (net.Conn, error) {
 		return link.Stream(ctx, "vm-"+strconv.Itoa(index)+"-"+name)

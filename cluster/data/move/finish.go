@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// staleAfter is the age of an early pass at which another one precedes the stop.
+	// staleAfter is the age at which an early pass is repeated before the stop.
 	staleAfter = 5 * time.Second
-	// stopLimit is the deadline of a stop, in addition to the grace time and before the time scale.
+	// stopLimit is added to the grace time for the deadline of a stop. The time scale applies.
 	stopLimit = 30 * time.Second
-	// bestRate, in bytes per second, stands in for a rate that has not been measured without a
-	// limit. It is optimistic, because max_pause ends a last pass that takes longer.
+	// bestRate, in bytes per second, is assumed if no pass has run at full speed. It may be
+	// optimistic, because max_pause ends a last pass that takes longer.
 	bestRate = 1 << 30
 
 	parallelPasses = 8
@@ -28,6 +28,11 @@ const (
 
 func (s *source) maxPause() time.Duration {
 	return time.Duration(cmp.Or(s.request.Options.MaxPause, cluster.DefaultMovePause))
+}
+
+func (s *source) grace(id string) time.Duration {
+	i := s.request.Cargo.Instances[slices.IndexFunc(s.request.Cargo.Instances, func(i task.MovingInstance) bool { return i.Start.Instance == id })]
+	return cmp.Or(i.Grace, time.Duration(i.Start.Spec.StopGrace))
 }
 
 // stoppers returns the running instances that the session stops itself. A VM's driver stops a VM.
@@ -87,7 +92,7 @@ func (s *source) finish(ctx context.Context) (result task.Result, err error) {
 	if err := s.lastPass(ctx, len(stoppers) > 0); err != nil {
 		return result, err
 	}
-	if err := s.mark(s.attempt); err != nil {
+	if err := s.prepare(s.attempt); err != nil {
 		return result, err
 	}
 	departure.Seal()
@@ -116,7 +121,7 @@ func (s *source) pause() {
 func (s *source) stop(ctx context.Context, instances []task.MovingInstance) error {
 	var stops errgroup.Group
 	for _, i := range instances {
-		s.step("stopping")
+		s.progress.setStep("stopping")
 		s.pause()
 		stops.Go(func() error {
 			grace := s.grace(i.Start.Instance)
@@ -144,7 +149,7 @@ func (s *source) lastPass(ctx context.Context, stopped bool) error {
 	var passes errgroup.Group
 	passes.SetLimit(parallelPasses)
 	for _, c := range s.copies {
-		s.step("copying the last changes")
+		s.progress.setStep("copying the last changes")
 		passes.Go(func() error {
 			err := c.pass(ctx, precopy.Frozen)
 			if err != nil {
@@ -156,12 +161,8 @@ func (s *source) lastPass(ctx context.Context, stopped bool) error {
 	if err := passes.Wait(); err != nil {
 		return err
 	}
-	for _, e := range s.emigrations {
-		select {
-		case <-e.done:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	if err := s.awaitVMs(ctx, func(e *emigration) <-chan struct{} { return e.done }); err != nil {
+		return err
 	}
 	if !stopped && s.paused.Load() != nil {
 		defer limit().Stop()

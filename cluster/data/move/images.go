@@ -44,8 +44,9 @@ func (m *Mover) identifyImage(ctx context.Context, s payload.Start) ([]string, e
 	return found, cluster.Wrap(err, "identify the image of instance %s", s.Name)
 }
 
-// checkDeclared refuses an instance that has kept the VOLUME data of an earlier image at a path that
-// its present image does not declare. A new container could not adopt that data, and would not start.
+// checkDeclared refuses an instance that has kept the VOLUME data of an earlier image at a path
+// that its present image does not declare. A new container could not adopt that data, and would not
+// start.
 func (m *Mover) checkDeclared(ctx context.Context, s payload.Start, parts []part) error {
 	declarer, able := m.host.Driver(s.Kind).(volumeDeclarer)
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p part) bool {

@@ -19,7 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
-// manifest lists the data that the source has for a cargo.
+// manifest lists the data that the source will send.
 type manifest struct {
 	Parts []part `json:"parts"`
 	VMs   []vm   `json:"vms,omitempty"`
@@ -37,7 +37,7 @@ type part struct {
 type origin struct {
 	Volume   string `json:"volume,omitempty"`
 	Snapshot string `json:"snapshot,omitempty"`
-	Instance string `json:"instance,omitempty"` // whose own data it is
+	Instance string `json:"instance,omitempty"` // for an instance's own data
 
 	Role   cluster.PartRole `json:"role,omitempty"`
 	Target string           `json:"target,omitempty"`
@@ -86,7 +86,7 @@ func (m manifest) same(other manifest) bool {
 		slices.EqualFunc(m.VMs, other.VMs, func(a, b vm) bool { return a.ID == b.ID && a.Running == b.Running })
 }
 
-// check checks that a peer's manifest stays within the attempt that the controller has described.
+// check verifies that a peer's manifest stays within the attempt that the controller has described.
 func (m manifest) check(a task.Attempt) error {
 	valid := !slices.ContainsFunc(m.VMs, func(one vm) bool { return !slices.Contains(a.Instances, one.ID) })
 	for _, p := range m.Parts {
@@ -100,8 +100,8 @@ func (m manifest) check(a task.Attempt) error {
 	return nil
 }
 
-// localVolumes returns the ids of a cargo's local volumes. They include those that the controller
-// takes for not yet made, because an instance may have made them since.
+// localVolumes returns the ids of the local volumes to move. They include those that the controller
+// believes not to exist yet, because an instance may have created them since.
 func localVolumes(cargo task.Cargo) (ids []string) {
 	for _, v := range cargo.Volumes {
 		ids = append(ids, v.Volume)
@@ -116,7 +116,7 @@ func localVolumes(cargo task.Cargo) (ids []string) {
 	return ids
 }
 
-// survey finds a cargo's data, without sizes and blueprints.
+// survey finds the data to move, without sizes and blueprints.
 func (m *Mover) survey(ctx context.Context, cargo task.Cargo) (found manifest, err error) {
 	senders := map[string]string{} // by volume: its VM
 	for _, i := range cargo.Instances {

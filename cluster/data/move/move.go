@@ -1,10 +1,11 @@
 // Package move is a node's side of moves: it sends instances' data to another node, or receives it
 // (docs/adr/0085). A controller drives each attempt by the steps of [task.MoveStep].
 //
-// Two facts on disk keep exactly one copy running, and at least one whole. The target marks its
-// copy as complete before it confirms it, and the source marks itself as sealed after that
-// confirmation. Before its mark, a node undoes the attempt by itself after any failure. After it,
-// only a controller's step settles the attempt. Start reading at [Mover.Step].
+// An attempt is a two-phase commit, so at most one copy runs and at least one is complete. The
+// target records that it is prepared when its copy is durable, and then confirms that. The source
+// records the same after that confirmation, which seals it: it no longer runs the instances. Until
+// a node is prepared, it undoes the attempt by itself after any failure. Afterwards only the
+// controller can commit or undo the attempt. Start reading at [Mover.Step].
 package move
 
 import (
@@ -35,7 +36,7 @@ type Config struct {
 	Trash   *trash.Trash
 	Worker  *worker.Worker
 
-	Bandwidth int64        // bytes per second of a move that names none; zero is no limit
+	Bandwidth int64        // bytes per second of a move without its own limit; zero is unlimited
 	TimeScale float64      // multiplies every deadline; default 1
 	Logger    *slog.Logger // nil logs nothing
 }
@@ -55,7 +56,7 @@ type Mover struct {
 
 var _ movehost.Mover = (*Mover)(nil)
 
-// New returns a mover. It works after Recover.
+// New returns a mover. Call Recover before any other method.
 func New(config Config) *Mover {
 	config.TimeScale = cmp.Or(config.TimeScale, 1)
 	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
@@ -88,13 +89,13 @@ func (m *Mover) Step(ctx context.Context, step task.Move, report task.Report) (r
 	return result, driver.Classify(err)
 }
 
-// interrupted is the error of a session that a retry may not have.
+// interrupted returns an error after which another attempt may succeed.
 func interrupted(format string, arguments ...any) error {
 	return cluster.WithCause(fmt.Errorf("%w: %s", cluster.ErrUnavailable, fmt.Sprintf(format, arguments...)), cluster.CauseInterrupted)
 }
 
-// open registers an attempt, and runs its session. Afterwards it undoes the attempt unless that has
-// its mark.
+// open registers an attempt, and runs its session. Afterwards it undoes the attempt, unless the
+// node is prepared.
 func (m *Mover) open(a *attempt, session func(context.Context) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -143,7 +144,7 @@ func (m *Mover) list() (all []task.Attempt) {
 		if listed.From == "" { // a directory without a record, which is being removed
 			continue
 		}
-		if a.Outgoing && a.marked { // a Delete overrides the seal
+		if a.Outgoing && a.prepared { // a Delete overrides the seal
 			listed.Instances = slices.DeleteFunc(slices.Clone(listed.Instances), func(id string) bool { return !a.departure.Has(id) })
 		}
 		all = append(all, listed)

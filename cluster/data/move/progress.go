@@ -24,7 +24,7 @@ func (p *progress) addFiles(bytes int64) {
 	p.change("", func(one *cluster.CopyProgress) { one.Done += bytes })
 }
 
-// setVM takes a driver's report, which replaces the estimate if it has a total.
+// setVM records a driver's report, which replaces the estimate if it has a total.
 func (p *progress) setVM(id string, now cluster.CopyProgress) {
 	p.change(id, func(one *cluster.CopyProgress) {
 		if p.step = now.Step; now.Total > 0 {

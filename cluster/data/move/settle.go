@@ -17,9 +17,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Before the time scale.
+// Durations, before the time scale is applied.
 const (
-	// undoLimit bounds one try to undo an attempt. A VM may have to complete its shutdown first.
+	// undoLimit bounds each call of undo. A VM may have to complete its shutdown first.
 	undoLimit    = 15 * time.Minute
 	collectAgain = 5 * time.Second
 )
@@ -27,7 +27,7 @@ const (
 const (
 	// tokenLink, in a volume's directory, is a symbolic link whose text is the volume's token.
 	tokenLink = "token"
-	// broughtFile, among an instance's waiting data, says that a move has brought that data.
+	// broughtFile, among an instance's waiting data, indicates that the data came from a move.
 	broughtFile = "moved"
 )
 
@@ -56,8 +56,8 @@ func (m *Mover) settle(ctx context.Context, step task.Move) (result task.Result,
 	return result, m.undo(ctx, a)
 }
 
-// takeOver ends the session of a step's attempt, and locks the attempt. That is nil if the node
-// does not have it in the given role.
+// takeOver ends the session of a step's attempt, and locks the attempt. It returns a nil attempt if
+// the node does not have it in the given role.
 func (m *Mover) takeOver(ctx context.Context, step task.Move, onSource bool) (a *attempt, unlock func(), err error) {
 	m.update(func() {
 		if found := m.attempts[step.Attempt]; found != nil && found.Outgoing == onSource {
@@ -81,15 +81,15 @@ func (m *Mover) takeOver(ctx context.Context, step task.Move, onSource bool) (a 
 	return a, unlock, nil
 }
 
-// collect undoes an attempt whose session has ended before the mark, however long that takes. If
-// the launcher exits first, the next one does it.
+// collect undoes an attempt whose session ended before the node was prepared, and retries until it
+// succeeds. If the launcher exits first, the next one continues.
 func (m *Mover) collect(a *attempt) {
 	for id, tries := filepath.Base(a.directory), 0; m.life.Err() == nil; tries++ {
 		unlock, err := m.settling.Lock(m.life, id)
 		if err != nil {
 			return
 		}
-		if m.find(id) == a && !a.marked {
+		if m.find(id) == a && !a.prepared {
 			err = m.undo(m.life, a)
 		}
 		if unlock(); err == nil {
@@ -102,15 +102,15 @@ func (m *Mover) collect(a *attempt) {
 	}
 }
 
-// undo resumes the source's instances, or erases the target's copy. It removes the mark first, so
-// that a crash cannot leave a part of a copy that counts as complete.
+// undo resumes the source's instances, or erases the target's copy. It removes preparedFile first,
+// so that a crash cannot leave a partial copy that counts as complete.
 func (m *Mover) undo(ctx context.Context, a *attempt) error {
 	ctx, cancel := context.WithTimeout(ctx, m.scaled(undoLimit))
 	defer cancel()
-	if err := a.unlink(markFile); err != nil {
+	if err := a.unlink(preparedFile); err != nil {
 		return err
 	}
-	m.update(func() { a.marked = false })
+	m.update(func() { a.prepared = false })
 	if a.arrival != nil {
 		if err := a.arrival.Discard(ctx); err != nil {
 			return err
@@ -147,7 +147,7 @@ func (m *Mover) stay(ctx context.Context, a *attempt) error {
 
 // install records the commit, after which the copy is never discarded, and puts the copy in place.
 func (m *Mover) install(ctx context.Context, a *attempt, tokens map[string]uint64) error {
-	if !a.marked {
+	if !a.prepared {
 		return fmt.Errorf("%w: %s has no complete copy of the move's data", cluster.ErrNotFound, m.host.Name())
 	}
 	if !a.Installed {
@@ -160,7 +160,7 @@ func (m *Mover) install(ctx context.Context, a *attempt, tokens map[string]uint6
 	return m.place(ctx, a)
 }
 
-// place renames whatever is still staged.
+// place renames the staged data into place. It is idempotent.
 func (m *Mover) place(ctx context.Context, a *attempt) error {
 	if a.placed {
 		return nil
@@ -187,8 +187,8 @@ func (m *Mover) place(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-// placeVolume gives a staged volume its token and its id. A stale copy with that id goes to the
-// trash.
+// placeVolume writes a staged volume's token, and renames the volume into place. A stale copy with
+// the same id goes to the trash.
 func (m *Mover) placeVolume(ctx context.Context, a *attempt, id, staged string) error {
 	link := filepath.Join(staged, tokenLink)
 	if err := errors.Join(os.RemoveAll(link), os.Symlink(strconv.FormatUint(a.Tokens[id], 10), link), statefile.SyncDirectory(staged)); err != nil {
@@ -219,7 +219,7 @@ func (m *Mover) Brought(instance string) bool {
 
 // drop erases a sealed source's copy. The instances go first, so that none ever lacks its volumes.
 func (m *Mover) drop(ctx context.Context, a *attempt) error {
-	if !a.marked {
+	if !a.prepared {
 		return fmt.Errorf("%w: %s is not sealed, so its copy of the move's data may be the newer one", cluster.ErrConflict, m.host.Name())
 	}
 	if err := a.departure.Drop(ctx); err != nil {

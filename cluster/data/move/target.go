@@ -83,7 +83,7 @@ func (t *target) run(ctx context.Context) error {
 	return err
 }
 
-// describe gives a full disk the remedy of a move.
+// describe replaces the error of a full disk with one that names the remedies for a move.
 func (t *target) describe(err error) error {
 	if errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: the disk of %s has no room for the move's %d MiB; free some space there, or choose another node",
@@ -92,7 +92,7 @@ func (t *target) describe(err error) error {
 	return err
 }
 
-// receive returns when the copy is complete and marked.
+// receive returns when the copy is complete and the target is prepared.
 func (t *target) receive(ctx context.Context) error {
 	if err := t.control.Decode(&t.manifest); err != nil {
 		return err
@@ -122,10 +122,10 @@ func (t *target) receive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.mark(t.attempt)
+	return t.prepare(t.attempt)
 }
 
-// accept checks that the node can take the cargo, and prepares its places.
+// accept checks that the node can take the instances and data, and creates the staging directories.
 func (t *target) accept(ctx context.Context) error {
 	if err := t.manifest.check(t.attempt.Attempt); err != nil {
 		return err
@@ -158,16 +158,17 @@ func (t *target) accept(ctx context.Context) error {
 		}
 		t.places = append(t.places, place)
 	}
-	return t.prepareInstances(ctx)
+	return t.stageInstances(ctx)
 }
 
-// reserveRoom checks that the copy fits beside the rest of all other copies in progress.
+// reserveRoom checks that the copy fits, in addition to what other incoming moves have yet to
+// write.
 func (t *target) reserveRoom(ctx context.Context) error {
 	promised := map[string]int64{} // by directory
 	t.update(func() {
 		t.attempt.promised = t.manifest.bytes()
 		for _, a := range t.attempts {
-			if !a.marked && a.promised > 0 {
+			if !a.prepared && a.promised > 0 {
 				promised[a.directory] = a.promised
 			}
 		}
@@ -214,9 +215,10 @@ func (t *target) stage(p part) (place string, err error) {
 	return place, makeDirectory(filepath.Dir(place))
 }
 
-// prepareInstances records the VMs that arrive live. An instance for which stale data is waiting
-// gets a directory of own data, even an empty one, so that Install replaces that.
-func (t *target) prepareInstances(ctx context.Context) error {
+// stageInstances records the VMs that arrive live. If the node has stale waiting data for an
+// instance, it stages a directory for that instance, even an empty one, so that Install replaces
+// the stale data.
+func (t *target) stageInstances(ctx context.Context) error {
 	for _, i := range t.cargo.Instances {
 		id := i.Start.Instance
 		if exists(t.config.Worker.WaitingDirectory(id)) {
@@ -244,7 +246,7 @@ func (t *target) prepareInstances(ctx context.Context) error {
 // fetchImages fetches the images that the instances need to start. An instance that has ended moves
 // without its image, with a warning.
 func (t *target) fetchImages(ctx context.Context) error {
-	done := notice{Reached: prepared}
+	done := notice{Reached: fetched}
 	for _, i := range t.cargo.Instances {
 		if t.isLive(i.Start.Instance) {
 			continue

@@ -244,7 +244,7 @@ func (p *pass) linkTarget(o *original) (string, error) {
 	return string(p.buffer[:max(size, 0)]), err
 }
 
-// verify follows the copying of a file. It reports whether an early pass has copied the listed
+// verify is called after a file was copied. It reports whether an early pass has copied the listed
 // version.
 func (p *pass) verify(o *original, listed *unix.Stat_t) (trusted bool, err error) {
 	var now unix.Stat_t

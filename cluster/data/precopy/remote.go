@@ -26,7 +26,7 @@ type remoteReplica struct {
 	parent  *remoteReplica
 	name    string
 	at      address // of its record
-	entered bool    // by the receiver, which hears only of directories with changes
+	entered bool    // opEnter was sent; directories without changes are not sent
 }
 
 func (r *remoteReplica) find(name string) address {

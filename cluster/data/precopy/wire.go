@@ -223,7 +223,7 @@ type remoteError struct {
 func (e remoteError) Error() string { return "on the target: " + e.text }
 func (e remoteError) Unwrap() error { return e.class }
 
-// broken marks an error of the connection.
+// broken gives an error of the connection the cause cluster.CauseInterrupted.
 func broken(err error) error {
 	if cluster.CauseOf(err) == cluster.CauseInterrupted {
 		return err

@@ -49,7 +49,7 @@ type Link struct {
 	slots    map[string]*slot
 }
 
-// slot is where a stream's connection meets the caller of Stream.
+// slot passes a stream's connection to the caller of Stream, whichever comes first.
 type slot struct {
 	claimed  bool          // by Stream
 	admitted bool          // by the listener
@@ -171,7 +171,7 @@ func (l *Link) dialStream(ctx context.Context, name string) error {
 	return nil
 }
 
-// admit decides on a hello from an authenticated node, and returns the secret for streams.
+// admit validates a hello from an authenticated node, and returns the secret for streams.
 func (l *Link) admit(peer string, h hello) (secret string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

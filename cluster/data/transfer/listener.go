@@ -58,7 +58,7 @@ func (p *Port) accept(l *listener) {
 	}
 }
 
-// greet gives a new connection to its link, or closes it.
+// greet authenticates a new connection, and passes it to its link or closes it.
 func (p *Port) greet(l *listener, raw net.Conn) {
 	defer l.remove(raw)
 	_ = raw.SetDeadline(time.Now().Add(p.timeouts.handshake))
@@ -99,8 +99,8 @@ func refuse(conn *tlsConn, reason error) {
 	conn.abort()
 }
 
-// add registers a stranger. At the bound it drops the oldest connection of the address that has the
-// most, so that a flood displaces only itself.
+// add registers an unauthenticated connection. At the limit it drops the oldest one of the address
+// that has the most, so that a flood displaces only itself.
 func (l *listener) add(conn net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -131,7 +131,7 @@ func (p *Port) Connect(ctx context.Context, attempt string, ticket task.Ticket, 
 	return link, nil
 }
 
-// checkTicket checks a ticket in which this node must be own.
+// checkTicket validates a ticket, and checks that own, its source or its target, is this node.
 func (p *Port) checkTicket(attempt string, ticket task.Ticket, own string) error {
 	switch {
 	case !validField(attempt) || !validField(ticket.Secret) || ticket.From == "" || ticket.To == "" || ticket.From == ticket.To:
@@ -197,7 +197,7 @@ func unreachable(to netip.AddrPort, err error) error {
 	return explained
 }
 
-// interrupted marks an error after which another attempt may succeed.
+// interrupted wraps an error after which another attempt may succeed.
 func interrupted(err error) error {
 	if !errors.Is(err, cluster.ErrUnavailable) {
 		err = fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)

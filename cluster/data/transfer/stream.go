@@ -32,7 +32,8 @@ func (s *stream) Read(b []byte) (int, error) {
 	return n, s.classify(err)
 }
 
-// Write pays for each piece after sending it, so an idle stream never waits for the busy ones.
+// Write applies each piece's delay before the next piece, so an idle stream does not wait for the
+// busy ones.
 func (s *stream) Write(b []byte) (written int, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()

@@ -35,15 +35,16 @@ func (w *Worker) EraseSnapshot(id string) error {
 	return w.erase(directory)
 }
 
-// StageWaiting describes a part of an instance's own data in a directory for [Worker.AwaitAll]. It
-// returns the part's directory, which the caller creates in the layout of a volume.
+// StageWaiting writes the description of a part of an instance's own data into parent, which the
+// caller later passes to [Worker.AwaitAll]. It returns the part's directory, which the caller
+// creates in the layout of a volume.
 func StageWaiting(parent string, part cluster.Part) (directory string, err error) {
 	directory = waitingPart(parent, part)
 	return directory, statefile.WriteJSON(directory+".json", part, true)
 }
 
-// AwaitAll renames such a directory into the waiting area. It replaces all data that was waiting
-// for the instance.
+// AwaitAll renames a directory of staged parts into the waiting area. It replaces all data that was
+// waiting for the instance.
 func (w *Worker) AwaitAll(instance, directory string) error {
 	return w.replace(waitingArea, instance, directory)
 }

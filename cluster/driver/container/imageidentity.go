@@ -40,8 +40,8 @@ func (d *Driver) IdentifyImage(ctx context.Context, instance driver.Instance) ([
 	return identities(running), nil
 }
 
-// DeclaredVolumes returns the absolute VOLUME paths of the image that a new container of an instance
-// would use. It pulls nothing; known is false if the engine lacks the image.
+// DeclaredVolumes returns the absolute VOLUME paths of the image that a new container of an
+// instance would use. It pulls nothing; known is false if the engine lacks the image.
 func (d *Driver) DeclaredVolumes(ctx context.Context, instance driver.Instance) (paths []string, known bool, err error) {
 	_, found, usable, err := d.images.usableImage(ctx, instance)
 	if err != nil || !usable {

@@ -1,5 +1,5 @@
 // Package movehost is the contract between the launcher, which owns a node's instances, and package
-// move, which takes them to another node. Start reading at [Host].
+// move, which transfers them to another node. Start reading at [Host].
 package movehost
 
 import (
@@ -12,7 +12,7 @@ import (
 
 // Mover is the launcher's view of package move.
 type Mover interface {
-	// Recover passes the attempts of an earlier process to the host. The launcher calls it once,
+	// Recover restores the attempts that a restart has interrupted. The launcher calls it once,
 	// before it works on any instance. All sessions end with ctx.
 	Recover(ctx context.Context, host Host) error
 	// Run removes the leftovers of those attempts, and returns when that context and all sessions
@@ -21,9 +21,9 @@ type Mover interface {
 	// Step runs a step of an attempt.
 	Step(ctx context.Context, step task.Move, report task.Report) (task.Result, error)
 
-	// Token returns the token with which a move has brought a volume, or zero.
+	// Token returns the token of a volume that a move has installed, or zero.
 	Token(volume string) uint64
-	// Brought reports whether a move has brought the own data that an instance has yet to adopt.
+	// Brought reports whether the data that an instance has yet to adopt came from a move.
 	Brought(instance string) bool
 }
 
@@ -39,12 +39,12 @@ type Host interface {
 	// for a Delete, and it ignores exits. It calls cancel if a command waits. Freeze fails if an
 	// instance is not in the described state, or if another running one uses a volume.
 	Freeze(ctx context.Context, instances []task.MovingInstance, volumes []string, cancel context.CancelCauseFunc) (Departure, error)
-	// Frozen repeats an earlier process's Freeze. Call it only from [Mover.Recover].
+	// Frozen restores a Departure after a restart. Call it only from [Mover.Recover].
 	Frozen(instances, volumes []string, sealed bool) Departure
 
 	// Reserve reserves CPU, memory and disk for instances that the node does not have.
 	Reserve(instances []task.MovingInstance) (Arrival, error)
-	// Reserved repeats an earlier process's Reserve. Call it only from [Mover.Recover].
+	// Reserved restores an Arrival after a restart. Call it only from [Mover.Recover].
 	Reserved(instances []string) Arrival
 }
 
@@ -60,12 +60,13 @@ type Departure interface {
 	// Pause reports the running instances as paused, and suspends their health checks. It does not
 	// block.
 	Pause()
-	// Seal ends the calls of cancel, and lets a Delete proceed. Nothing may read the data any more.
+	// Seal stops commands from cancelling the move, and lets a Delete proceed. The caller must no
+	// longer read the data.
 	Seal()
 
 	// Thaw returns the instances to the launcher, which then carries out the waiting commands.
 	Thaw()
-	// Drop erases the instances, and keeps the volumes frozen until Thaw. It can be repeated.
+	// Drop erases the instances, and keeps the volumes frozen until Thaw. It is idempotent.
 	Drop(ctx context.Context) error
 }
 
@@ -83,6 +84,6 @@ type Arrival interface {
 	// Settle ends the reservation after Install. A VM that has received no command is reported as
 	// stopped in its previous generation from now on, so the controller starts or deletes it.
 	Settle()
-	// Discard erases the VMs, and ends the reservation. It can be repeated.
+	// Discard erases the VMs, and ends the reservation. It is idempotent.
 	Discard(ctx context.Context) error
 }
