@@ -36,7 +36,8 @@ import (
 type Config struct {
 	// Dir is the data directory, which belongs to this server alone. It is made with mode 0700.
 	Dir string
-	// QuotaBytes bounds the size of the database; zero means store.DefaultQuotaBytes.
+	// QuotaBytes bounds the bytes in use; zero means store.DefaultQuotaBytes. With its free pages,
+	// the database file can be twice as large.
 	QuotaBytes int64
 	// ReserveBytes is how much disk space must stay free. With less, writes are refused. Zero means
 	// 64 MiB.
@@ -247,7 +248,7 @@ func (s *Server) etcdConfig() *embed.Config {
 	c.InitialElectionTickAdvance = true
 	c.PreVote = false
 
-	c.QuotaBackendBytes = s.config.QuotaBytes
+	c.QuotaBackendBytes = s.config.fileLimit()
 	c.MaxRequestBytes = store.MaxTransactionBytes
 	c.MaxTxnOps = store.MaxOperations
 	c.AutoCompactionRetention = "0" // maintain does it

@@ -39,7 +39,7 @@ func recovers(t *testing.T, s *etcdembed.Server, db *store.DB) {
 // TestQuota fills the quota with history, past the store's own checks, until etcd raises its alarm.
 // The server then makes room.
 func TestQuota(t *testing.T) {
-	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 20 << 20})
+	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 10 << 20})
 	db := openOn(t, s)
 	fill := strings.Repeat("x", 500_000)
 	for {
@@ -69,15 +69,25 @@ func TestRewritesDoNotFillTheQuota(t *testing.T) {
 	}
 }
 
+// TestFullStoreSaysSoAndDeletes leaves an old revision beside each row, so that the compaction
+// copies every page, and the file grows beyond the quota.
 func TestFullStoreSaysSoAndDeletes(t *testing.T) {
-	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 20 << 20})
+	const quota, rowBytes = 20 << 20, 100_000
+	const rows = quota*7/8/rowBytes + 1 // they alone make the store full, whatever is compacted
+	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: quota})
 	db := openOn(t, s)
-	fill := strings.Repeat("x", 100_000)
-	rows := 0
-	for ; db.Full() == nil; rows++ {
-		if err := errors.Join(putCounter(t.Context(), db, counter{fmt.Sprint(rows), 0, fill}), s.Move()); err != nil {
-			t.Fatalf("after %d rows: %v", rows, err)
+	fill := strings.Repeat("x", rowBytes)
+	for n := range rows {
+		_, err := db.Update(store.MakingRoom(t.Context()), func(tx store.Tx) error {
+			return errors.Join(counters.Put(tx, counter{fmt.Sprint(n), 0, fill}), counters.Put(tx, counter{"usage", n, ""}))
+		})
+		if err := errors.Join(err, s.Move()); err != nil {
+			t.Fatalf("after %d rows: %v", n, err)
 		}
+	}
+	_ = s.Tidy() // as in recovers
+	if err := errors.Join(s.Move(), expect(db.Full(), store.ErrUnavailable)); err != nil {
+		t.Error(err)
 	}
 	if err := putCounter(t.Context(), db, counter{ID: "more"}); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "store is full") {
 		t.Errorf("a write to the full store: %v", err)

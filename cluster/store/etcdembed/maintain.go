@@ -80,7 +80,7 @@ func (s *Server) tidy() error {
 			return err
 		}
 	}
-	if full && s.etcd.Server.Backend().Size() < s.config.QuotaBytes {
+	if full && s.etcd.Server.Backend().Size() < s.config.fileLimit() {
 		return s.disarm(alarms.Alarms)
 	}
 	return nil

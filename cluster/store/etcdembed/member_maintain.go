@@ -20,7 +20,7 @@ func (m *member) tidy(full bool, alarms []*etcdserverpb.AlarmMember) error {
 	if m.bloated() {
 		return m.defragmentInTurn()
 	}
-	if !full || !m.leads() || m.raft().Backend().Size() >= m.config.QuotaBytes {
+	if !full || !m.leads() || m.raft().Backend().Size() >= m.config.fileLimit() {
 		return nil
 	}
 	for _, c := range m.probe(m.ctx) {

@@ -192,7 +192,7 @@ func (m *member) propose(ctx context.Context, t *term, b store.Backend, c store.
 // (see store.Replicated), and keeps measuring a database that a snapshot has replaced.
 func (m *member) txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	server := m.raft()
-	if !storage.NewBackendQuota(server.Logger(), m.config.QuotaBytes, server.Backend(), "kv").Available(r) {
+	if !storage.NewBackendQuota(server.Logger(), m.config.fileLimit(), server.Backend(), "kv").Available(r) {
 		return nil, rpctypes.ErrNoSpace
 	}
 	response, err := server.Txn(ctx, r)

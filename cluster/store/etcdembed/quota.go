@@ -8,9 +8,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// At its quota etcd refuses every transaction with a put, and deleting an instance needs one. So
-// the last part of the quota is kept for writes that make room (store.MakesRoom).
+// Ordinary writes are refused in the last eighth of the quota. Deleting an instance needs a put as
+// well, so writes that make room (store.MakesRoom) are still accepted.
 const reservedShare = 8
+
+// fileLimit is etcd's own quota, at which it refuses every transaction with a put. etcd measures
+// the database file, including its free pages, whereas QuotaBytes counts the pages in use. bbolt
+// copies each page that it changes, so a compaction can double the file.
+func (c Config) fileLimit() int64 { return 2 * c.QuotaBytes }
 
 func (s *Server) size() (used, quota int64) {
 	return s.etcd.Server.Backend().SizeInUse(), s.config.QuotaBytes
