@@ -22,15 +22,21 @@ var kinds = []struct {
 	{cluster.KindVM, "VM", "a VM's root disk and volume"},
 }
 
+// forEachKind instantiates tests that perKind has described.
+func forEachKind(templates ...bat.Test) (tests []bat.Test) {
+	for _, kind := range kinds {
+		for _, test := range templates {
+			test.Name, test.Summary, test.Kind = test.Name+kind.title, fmt.Sprintf(test.Summary, kind.data), kind.Kind
+			tests = append(tests, test)
+		}
+	}
+	return tests
+}
+
 // Suite lists the tests.
 func Suite() bat.Suite {
 	suite := bat.Suite{Name: "data", Summary: "snapshots, backups, undeleting and resizing"}
-	for _, kind := range kinds {
-		for _, test := range []bat.Test{snapshotTest, backupTest, undeleteTest, resizeTest} {
-			test.Name, test.Summary, test.Kind = test.Name+kind.title, fmt.Sprintf(test.Summary, kind.data), kind.Kind
-			suite.Tests = append(suite.Tests, test)
-		}
-	}
+	suite.Tests = forEachKind(snapshotTest, backupTest, undeleteTest, resizeTest)
 	suite.Tests = append(suite.Tests, bat.Test{
 		Name:        "Tenants",
 		Summary:     "A tenant cannot read, restore or undelete another tenant's data.",

@@ -13,12 +13,7 @@ import (
 // Moves lists the tests of moves, which need two nodes.
 func Moves() bat.Suite {
 	suite := bat.Suite{Name: "move", Summary: "instances move to other nodes with their data"}
-	for _, kind := range kinds {
-		test := moveTest
-		test.Name, test.Summary, test.Kind = kind.title, fmt.Sprintf(test.Summary, kind.data), kind.Kind
-		suite.Tests = append(suite.Tests, test)
-	}
-	suite.Tests = append(suite.Tests, bat.Test{
+	suite.Tests = append(forEachKind(moveTest), bat.Test{
 		Name:        "Cancel",
 		Summary:     "A move can be cancelled while it copies.",
 		Description: "Moves a container under a low bandwidth limit, and cancels the move.",
