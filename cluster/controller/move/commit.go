@@ -181,8 +181,9 @@ func lose(tx store.Tx, m *cluster.Move, node string) error {
 		blame(m, failure)
 		return end(tx, m)
 	case m.Phase == cluster.MoveCommitted && node == m.From: // the target has a whole copy
+		m.Cause = causeSourceLost
 		return nil
-	case m.Phase == cluster.MoveCommitted && !lost(tx, m.From):
+	case m.Phase == cluster.MoveCommitted && !sourceLost(tx, *m):
 		return rollBack(tx, m, failure)
 	case m.Phase == cluster.MoveCommitted:
 		m.Phase, m.Attempt = cluster.MoveFailed, ""
@@ -198,8 +199,12 @@ func lose(tx store.Tx, m *cluster.Move, node string) error {
 	return stopDeparture(tx, *m)
 }
 
-// lost reports whether an operator has deleted a node, or has given up on it.
-func lost(r store.Reader, node string) bool {
-	n, err := state.Nodes.Get(r, node)
-	return err != nil || n.Evacuated && n.State == cluster.NodeMissing
+// causeSourceLost records in a committed move that an operator has declared its source lost. The
+// node's row cannot tell: a node that disconnects during its evacuation looks the same.
+const causeSourceLost cluster.Cause = "source-lost"
+
+// sourceLost reports whether a committed move's source was deleted, or was declared lost and has
+// not returned.
+func sourceLost(r store.Reader, m cluster.Move) bool {
+	return !state.Nodes.Has(r, m.From) || m.Cause == causeSourceLost && !connected(r, m.From)
 }

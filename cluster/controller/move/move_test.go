@@ -102,6 +102,17 @@ func (f fixture) begin(request Request) (m cluster.Move, err error) {
 	return m, err
 }
 
+// commit opens an attempt of a pending move, and commits it.
+func (f fixture) commit(m cluster.Move) {
+	f.t.Helper()
+	var s session
+	var err error
+	s.Store, s.id = f.db, m.ID
+	s.move, err = s.change(f.t.Context(), m, s.open)
+	require.NoError(f.t, err)
+	require.NoError(f.t, s.advance(f.t.Context(), func(tx store.Tx, m *cluster.Move, c cargo) error { return commit(tx, m, c, task.Result{}) }))
+}
+
 func TestCargoIsWhatMustShareANode(t *testing.T) {
 	f := newFixture(t)
 	together := func(i *cluster.Instance) { i.Spec.Requirements.Together = "group" }
@@ -146,16 +157,31 @@ func TestLargestCargoIsCommittedAtOnce(t *testing.T) {
 	if len(m.Snapshots) != maxSnapshots || slices.Contains(m.Snapshots, id(fmt.Sprint("s", maxSnapshots))) || len(m.Warnings) != 2 {
 		t.Errorf("it takes %d snapshots, and warns %q; want the newest, and two warnings", len(m.Snapshots), m.Warnings)
 	}
-	s := session{move: m}
-	s.Store, s.id = f.db, m.ID
-	s.move, err = s.change(t.Context(), m, s.open)
-	require.NoError(t, err)
-	require.NoError(t, s.advance(t.Context(), func(tx store.Tx, m *cluster.Move, c cargo) error { return commit(tx, m, c, task.Result{}) }))
+	f.commit(m)
 	f.node(2, func(n *cluster.Node) { n.State = cluster.NodeMissing })
 	f.node(3, func(n *cluster.Node) { n.State = cluster.NodeMissing })
 	require.NoError(t, RollBackLost(t.Context(), f.db, m.To))
 	if back := slices.Collect(state.Snapshots.By(f.db.Latest(), state.ByNode, m.From)); len(back) != maxSnapshots+2 {
 		t.Errorf("after the rollback, the source has %d snapshots", len(back))
+	}
+}
+
+func TestRollbackNeedsASourceThatIsNotLost(t *testing.T) {
+	for declared, want := range map[bool]string{false: "n1", true: "n2"} {
+		f := newFixture(t)
+		m, err := f.begin(Request{Instance: id("db"), To: id("n2")})
+		require.NoError(t, err)
+		f.commit(m)
+		for n := 1; n <= 2; n++ {
+			f.node(n, func(n *cluster.Node) { n.State, n.Evacuated = cluster.NodeMissing, true })
+		}
+		if declared {
+			require.NoError(t, RollBackLost(t.Context(), f.db, m.From))
+		}
+		require.NoError(t, RollBackLost(t.Context(), f.db, m.To))
+		if v := state.Volumes.Peek(f.db.Latest(), id("data")); v.Node != id(want) || v.Arriving != "" {
+			t.Errorf("source declared lost: %t; the volume is %+v, want it on %s", declared, v, want)
+		}
 	}
 }
 
