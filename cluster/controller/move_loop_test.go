@@ -336,9 +336,13 @@ func TestMoveGivesUpAfterThreeInterruptions(t *testing.T) {
 
 func (h haul) backUpWhileCopying(instance string) (cluster.Move, cluster.Backup) {
 	m := h.reach(h.begin(instance), cluster.MoveCopying)
+	return m, h.runBackup(instance)
+}
+
+func (h haul) runBackup(instance string) cluster.Backup {
 	backup := cluster.Backup{ID: "b", Name: "nightly", Tenant: h.tenant.ID, State: cluster.CopyRunning, Subject: cluster.Subject{Instance: new(h.instance(instance))}}
 	require.NoError(h.t, h.c.update(h.ctx, func(tx store.Tx) error { return state.Backups.Put(tx, backup) }))
-	return m, backup
+	return backup
 }
 
 // The source holds a VM during the copy, so that backup is waiting for the move.
@@ -419,4 +423,41 @@ func TestMoveEndsWhileItsSourceIsAway(t *testing.T) {
 			h.fake.reconnect(m.From) // it is still sealed
 		})
 	}
+}
+
+func TestAnyNodeVMFailsOverDuringItsMove(t *testing.T) {
+	for _, phase := range []cluster.MovePhase{cluster.MovePending, cluster.MoveCopying} {
+		inAnyNodeWorld(t, func(w *world, vm cluster.Instance) {
+			h := haul{w, newFakeMovers(w.fake, 0)}
+			w.tasks = h.movers.run
+			w.restart()
+			time.Sleep(time.Minute)
+			if phase == cluster.MovePending {
+				h.runBackup("vm")
+			}
+			m := h.reach(h.begin("vm"), phase)
+			w.cutOff(vm.Node)
+			cut := time.Now()
+			w.untilMoved(vm)
+			if h.reach(m, cluster.MoveFailed); time.Since(cut) > time.Minute {
+				t.Errorf("%s: the failover took %s", phase, time.Since(cut))
+			}
+		})
+	}
+}
+
+func TestEvacuationReplacesAnInstanceWhoseMoveHasEnded(t *testing.T) {
+	inWorld(t, func(w *world) {
+		spec := containerSpec()
+		spec.Drain = cluster.StartFirst
+		w.containers(spec, "web")
+		web := w.instance("web")
+		m := cluster.Move{ID: "m", Tenant: web.Tenant, From: web.Node, To: w.readyNode(2), Phase: cluster.MovePending, Instances: []string{web.ID}}
+		w.write(func(tx store.Tx) error { return state.Moves.Put(tx, m) })
+		_, err := w.c.EvacuateNode(w.ctx, web.Node, false)
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		w.endMove(m, cluster.MoveCancelled, "")
+		w.until("the node is empty", func() bool { return len(w.heldBy(web.Node)) == 0 })
+	})
 }

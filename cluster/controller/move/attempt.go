@@ -81,7 +81,7 @@ func (w worker) awaitTurn(ctx context.Context, m cluster.Move) error {
 // obstacleOf returns what a pending move waits for. A refusal is no obstacle: open records it.
 func obstacleOf(r store.Reader, m cluster.Move) obstacle {
 	c, err := gather(r, m.Subject, m.ID)
-	if _, overtaken := current(r, m); err != nil || overtaken != nil {
+	if _, overtaken := current(r, m); err != nil || overtaken != nil || stranded(r, m) {
 		return obstacle{}
 	}
 	for _, node := range []string{m.From, m.To} {

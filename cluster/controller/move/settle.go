@@ -84,6 +84,15 @@ func displaced(r store.Reader, m cluster.Move) bool {
 	})
 }
 
+// stranded reports whether an instance with `restart: any-node` is missing with the move's source.
+// It cannot fail over until the move has ended, so the move must not wait for that node.
+func stranded(r store.Reader, m cluster.Move) bool {
+	return !connected(r, m.From) && slices.ContainsFunc(m.Instances, func(id string) bool {
+		i, _ := state.PeekInstance(r, id)
+		return i.Spec.Restart == cluster.RestartAnyNode && i.Node == m.From && i.State == cluster.Missing
+	})
+}
+
 // tellSource repeats a step on the source. If that takes too long, the error is errLeft.
 func (w worker) tellSource(ctx context.Context, m cluster.Move, step task.MoveStep) error {
 	begun, seen := time.Now(), time.Now()
@@ -93,7 +102,7 @@ func (w worker) tellSource(ctx context.Context, m cluster.Move, step task.MoveSt
 			return errRefusing
 		case connected(view, m.From):
 			seen = time.Now()
-		case time.Since(seen) >= w.scaled(waitForNode), !state.Nodes.Has(view, m.From):
+		case time.Since(seen) >= w.scaled(waitForNode), !state.Nodes.Has(view, m.From), stranded(view, m):
 			return errAway
 		}
 		if m.Phase == cluster.MoveUndoing { // its reason is the attempt's failure
