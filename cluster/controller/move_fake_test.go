@@ -276,7 +276,7 @@ func (m *fakeMovers) unseal(node *fakeNode, r *moveRecord, drop bool) {
 	m.endSession(r.Attempt)
 	delete(m.records, [2]string{node.id, r.ID})
 	if drop {
-		m.inventory(node) // it arrives after the commit, and still has the cargo
+		m.inventory(node) // it arrives after the commit, and still lists the moved resources
 		maps.DeleteFunc(m.data[node.id], func(id string, _ int) bool { return r.has(id) })
 		maps.DeleteFunc(node.instances, func(id string, _ *fakeInstance) bool { return r.has(id) })
 		node.kept = slices.DeleteFunc(node.kept, r.has)

@@ -30,8 +30,8 @@ const (
 
 var errCancelled = errors.New("it is being cancelled")
 
-// attempt waits until the cargo can move, and takes it as far as the commit. After a failure, the
-// move is undoing or has ended.
+// attempt waits until the move can begin, and runs it up to the commit. After a failure, the move
+// is undoing or has ended.
 func (w worker) attempt(ctx context.Context, m cluster.Move) error {
 	if w.Tasks == nil {
 		return w.fail(ctx, m, errNoTasks)
@@ -51,7 +51,7 @@ func (w worker) attempt(ctx context.Context, m cluster.Move) error {
 	return w.undo(ctx, s.move, err, s.move.Phase == cluster.MovePending && s.move.Chosen && refuses(err))
 }
 
-// awaitTurn waits while the cargo has an obstacle, and fails the move if that lasts too long.
+// awaitTurn waits while the move has an obstacle, and fails the move if that lasts too long.
 func (w worker) awaitTurn(ctx context.Context, m cluster.Move) error {
 	since := map[string]time.Time{} // by reason
 	for ctx.Err() == nil {
@@ -124,10 +124,10 @@ func (s *session) open(tx store.Tx, m *cluster.Move) (err error) {
 	s.cargo.list(m)
 	s.sent = s.cargo.describe(tx, s.Address)
 	m.Attempt, m.Attempts, m.Reason, m.Cause, m.Live = uuid.NewString(), m.Attempts+1, "", "", false
-	return state.SerializeTenant(tx, m.Tenant) // another move may claim the same cargo
+	return state.SerializeTenant(tx, m.Tenant) // another move may claim the same resources
 }
 
-// describe returns the cargo as the nodes get it.
+// describe returns the description of the resources that is sent to the nodes.
 func (c cargo) describe(r store.Reader, controller string) (sent task.Cargo) {
 	for _, i := range c.instances {
 		i.Generation++
@@ -169,7 +169,7 @@ func (s *session) run(ctx context.Context) error {
 	return s.advance(ctx, func(tx store.Tx, m *cluster.Move, c cargo) error { return commit(tx, m, c, result) })
 }
 
-// verify returns the cargo's present rows, or why the attempt must not be committed.
+// verify returns the current rows of the resources, or why the attempt must not be committed.
 func (s *session) verify(r store.Reader, attempt string) (cargo, error) {
 	m, err := state.Moves.Get(r, s.id)
 	switch {
@@ -252,7 +252,7 @@ func (s *session) transfer(ctx, steps context.Context) (result task.Result, err 
 func (s *session) awaitReaders(ctx context.Context) error {
 	reader := s.cargo.reader
 	if slices.ContainsFunc(s.cargo.instances, func(i cluster.Instance) bool { return i.Kind == cluster.KindVM }) {
-		// The source holds such a cargo from the start of the copy. Snapshots and backups therefore
+		// The source locks a VM's data from the start of the copy. Snapshots and backups therefore
 		// wait for the move, and are repeated on the target.
 		reader = s.cargo.restorer
 	}

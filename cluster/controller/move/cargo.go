@@ -11,15 +11,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Bounds of a cargo. The commit writes all its rows, and a few others, in one transaction.
+// Limits of one move. The commit writes all moved rows, and a few others, in one transaction.
 const (
 	maxRows      = 100
 	maxBytes     = store.MaxTransactionBytes * 2 / 3
 	maxSnapshots = 32
 )
 
-// cargo is the subject of a move, and everything that must share a node with it. Its lists are
-// sorted by id.
+// cargo is the set of resources that a move transfers: its subject, and everything that must share
+// a node with it. Its lists are sorted by id.
 type cargo struct {
 	tenant string
 	name   string // of the subject: instance db
@@ -35,8 +35,9 @@ type cargo struct {
 	staying   int // snapshots that do not fit
 }
 
-// gather collects the cargo of a subject for the move with the given id. It protects no row. It
-// returns ErrNotFound if the subject is gone, and ErrConflict if it cannot move.
+// gather collects the resources that move with a subject, for the move with the given id. It adds
+// no row to a transaction's read set. It returns ErrNotFound if the subject is gone, and
+// ErrConflict if it cannot move.
 func gather(r store.Reader, subject, move string) (cargo, error) {
 	g := &closure{r: r, seen: map[string]bool{}}
 	if err := g.addSubject(subject); err != nil {
@@ -83,7 +84,7 @@ func (c cargo) ids() []string {
 	return slices.Concat(idsOf(state.Instances, c.instances), idsOf(state.Volumes, c.volumes), idsOf(state.Snapshots, c.snapshots))
 }
 
-// list copies the cargo's ids and warnings into a move.
+// list copies the resources' ids and the warnings into a move.
 func (c cargo) list(m *cluster.Move) {
 	m.Instances, m.Volumes, m.Snapshots = idsOf(state.Instances, c.instances), idsOf(state.Volumes, c.volumes), idsOf(state.Snapshots, c.snapshots)
 	m.Warnings = nil
@@ -114,7 +115,7 @@ func (c cargo) scratchWarning() string {
 	return "files that " + who + " wrote outside volumes and VOLUME directories do not move, because a root file system is scratch space"
 }
 
-// closure collects a cargo.
+// closure computes the transitive closure of the resources that must share a node.
 type closure struct {
 	cargo
 	r     store.Reader

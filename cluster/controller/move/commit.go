@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// This file has the transactions that change a move's cargo.
+// This file has the transactions that change the rows of a move's resources.
 
 // edit changes those rows that still exist, unless change returns false.
 func edit[T any](tx store.Tx, table *state.Owned[T], ids []string, change func(*T) bool) error {
@@ -44,8 +44,8 @@ func stopDeparture(tx store.Tx, m cluster.Move) error {
 	})
 }
 
-// commit gives the cargo to the target. It writes every row of the cargo and the tenant's usage, so
-// it conflicts with each transaction that changes the cargo, adds to it, or places a member.
+// commit assigns the resources to the target. It writes all their rows and the tenant's usage, so
+// it conflicts with each transaction that changes them, adds one, or places one of the instances.
 func commit(tx store.Tx, m *cluster.Move, c cargo, result task.Result) error {
 	if o := c.restorer(tx); o.reason != "" {
 		return cluster.WithCause(errors.New("a restore began to read one of its snapshots; move it when that has finished"), cluster.CauseChanged)
@@ -83,7 +83,7 @@ func commit(tx store.Tx, m *cluster.Move, c cargo, result task.Result) error {
 }
 
 // arrive records an instance on the target. One that has moved live stays active and keeps its
-// verdicts, so that balancers keep its connections.
+// health status, so that balancers keep its connections.
 func arrive(i *cluster.Instance, m cluster.Move, now time.Time) {
 	i.Generation++
 	i.Node, i.Arriving, i.Departing, i.Drained = m.To, m.ID, false, false
@@ -98,7 +98,8 @@ func arrive(i *cluster.Instance, m cluster.Move, now time.Time) {
 	}
 }
 
-// settleArrival changes the rows that wait for a move's installation, and clears their marks.
+// settleArrival changes the rows that wait for a move's installation, and clears their Arriving
+// fields.
 func settleArrival(tx store.Tx, m cluster.Move, back bool) error {
 	settle := func(arriving, node *string) bool {
 		if *arriving != m.ID {
@@ -137,7 +138,8 @@ func takeBack(i *cluster.Instance, now time.Time) {
 	}
 }
 
-// rollBack returns a committed cargo that was never installed to the source, which still has it.
+// rollBack reassigns the resources of a committed move to the source, if the target never installed
+// them.
 func rollBack(tx store.Tx, m *cluster.Move, failure error) error {
 	m.Phase = cluster.MoveUndoing
 	blame(m, errors.New(failure.Error())) // without its cause, so that the move is not retried
@@ -145,8 +147,9 @@ func rollBack(tx store.Tx, m *cluster.Move, failure error) error {
 	return errors.Join(settleArrival(tx, *m, true), state.SerializeTenant(tx, m.Tenant), tell(tx, *m, cluster.Warning, "MovedBack", message))
 }
 
-// RollBackLost ends the part that a missing node has in moves. Call it before the node's data is
-// marked as lost: what was committed to the node, but never installed, returns to its source.
+// RollBackLost resolves the unfinished moves from and to a lost node. Call it before the node's
+// data is recorded as lost: resources that were committed to the node, but never installed, return
+// to their source.
 func RollBackLost(ctx context.Context, db store.Store, node string) error {
 	for then := range state.UnfinishedMoves(db.Latest()) {
 		if then.From != node && then.To != node {
@@ -176,7 +179,7 @@ func lose(tx store.Tx, m *cluster.Move, node string) error {
 		return end(tx, m)
 	case m.Installed:
 		// The source may have erased its copy. If it has not, that is the only one, and the
-		// reconciler has it moved to the trash once the move has ended.
+		// reconciler sends it to the trash once the move has ended.
 		m.Phase, m.Attempt = cluster.MoveFailed, ""
 		blame(m, failure)
 		return end(tx, m)

@@ -11,7 +11,7 @@
 //   - The store names the only node that may run an instance. The source is released only after the
 //     store has ruled the commit out, and the target gets no command before Install has succeeded.
 //   - A whole copy always exists: the source drops its own only after Install has succeeded.
-//   - A move locks nothing while it copies. If a user changes the cargo, the attempt is undone.
+//   - A move locks nothing while it copies. If a user changes a resource, the attempt is undone.
 //   - Every step can be repeated or undone from the move's row alone, so a new leader continues.
 package move
 

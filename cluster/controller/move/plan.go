@@ -11,7 +11,7 @@ import (
 const (
 	// movesPerNode is how many moves a node sends at a time.
 	movesPerNode = 2
-	// maxAttempts bounds the attempts that end by a change of the cargo or an interruption.
+	// maxAttempts bounds the attempts that end by a change of the resources or an interruption.
 	maxAttempts = 3
 	// maxRefusals bounds the chosen targets that may refuse a move before it fails.
 	maxRefusals = 8
@@ -24,11 +24,11 @@ type action int
 
 const (
 	rest    action = iota
-	attempt        // copy the cargo, and commit it
+	attempt        // copy the data, and commit the move
 	undo           // an earlier worker left an attempt: rule its commit out
-	disown         // fail without a word to the nodes
+	disown         // fail without contacting the nodes
 	release        // tell both nodes that the attempt is over
-	install        // tell the target to put its copy in place
+	install        // tell the target to install its copy
 	drop           // tell the source to erase its copy
 )
 

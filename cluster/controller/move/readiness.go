@@ -11,13 +11,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// This file decides whether a cargo can move now, later or not at all.
+// This file decides whether resources can move now, later or not at all.
 
-// check refuses a cargo that waiting would not help.
+// check returns an error if the move is impossible, and waiting would not help.
 func (c cargo) check(r store.Reader, move string) error {
 	for _, id := range c.ids() {
 		for other := range state.Moves.By(r, state.ByOriginal, id) {
-			// If the cargoes of two queued moves have merged, the first to begin takes all.
+			// If two queued moves have come to overlap, the first to begin takes all.
 			if other.ID != move && !other.Phase.Ended() && (move == "" || other.Attempts > 0) {
 				return state.Conflictf("%s is already part of move %s (%s); wait until that has finished, or cancel it", c.name, other.ID, other.Name)
 			}
@@ -84,7 +84,7 @@ func waitingFor(patience time.Duration, format string, arguments ...any) obstacl
 	return obstacle{"waiting for " + fmt.Sprintf(format, arguments...), patience}
 }
 
-// obstacle returns what must end before the cargo can be copied.
+// obstacle returns what must end before the copy can begin.
 func (c cargo) obstacle(r store.Reader) obstacle {
 	for _, v := range slices.Concat(c.volumes, c.disks) {
 		switch name := state.VolumeName(v); {
@@ -132,7 +132,7 @@ func steady(r store.Reader, i cluster.Instance) bool {
 	return running(i) && i.Bound && i.Restarts > 0 // it keeps crashing
 }
 
-// reader returns a task that is reading the cargo's data on the source.
+// reader returns a task that is reading the data to be moved on the source.
 func (c cargo) reader(r store.Reader) obstacle {
 	for _, id := range append(c.ids(), idsOf(state.Volumes, c.disks)...) {
 		for s := range state.Snapshots.By(r, state.ByOriginal, id) {
@@ -149,7 +149,7 @@ func (c cargo) reader(r store.Reader) obstacle {
 	return c.restorer(r)
 }
 
-// restorer returns a restore from one of the cargo's snapshots.
+// restorer returns a restore from one of the snapshots to be moved.
 func (c cargo) restorer(r store.Reader) obstacle {
 	for _, s := range c.snapshots {
 		for restore := range state.Restores.By(r, state.BySource, s.ID) {
@@ -161,8 +161,8 @@ func (c cargo) restorer(r store.Reader) obstacle {
 	return obstacle{}
 }
 
-// changedFrom returns an error with CauseChanged if the nodes' copy of an earlier cargo is no
-// longer the one to commit.
+// changedFrom returns an error with CauseChanged if the resources have changed since the attempt
+// began, so that the target's copy must not be committed.
 func (c cargo) changedFrom(then cargo) error {
 	what := ""
 	switch {

@@ -157,7 +157,7 @@ func (w worker) await(ctx context.Context, pause time.Duration, done func(store.
 	return false
 }
 
-// lookEvery bounds how often a worker reads its cargo again in a busy cluster.
+// lookEvery bounds how often a worker rereads a move's resources in a busy cluster.
 const lookEvery = 50 * time.Millisecond
 
 func connected(r store.Reader, node string) bool {

@@ -29,7 +29,8 @@ const (
 	patienceWithTarget = 30 * time.Second
 )
 
-// undo records that an attempt will never be committed. refused says that another target may do.
+// undo records that an attempt will never be committed. refused says that the target has rejected
+// the move, so another may be tried.
 func (w worker) undo(ctx context.Context, m cluster.Move, failure error, refused bool) error {
 	_, err := w.change(ctx, m, func(tx store.Tx, m *cluster.Move) error {
 		m.Phase = cluster.MoveUndoing
@@ -49,7 +50,7 @@ var (
 	errDisplaced = fmt.Errorf("%w: an instance has failed over, so the source must not resume it", errLeft)
 )
 
-// insist repeats a step until it succeeds. It calls failed after each failure, and stops with its
+// insist retries a step until it succeeds. It calls failed after each failure, and stops with its
 // error. It also stops with errOvertaken, errDisplaced, or the error of ctx.
 func (w worker) insist(ctx context.Context, m cluster.Move, node string, step task.Move, failed func(error) error) error {
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
@@ -163,9 +164,9 @@ func (w worker) hasAlternative(r store.Reader, m cluster.Move) bool {
 	return err == nil
 }
 
-// install has the target put its copy in place, and then lets the reconciler start the instances.
-// It waits for a missing target until an operator marks it as lost, because the target may have
-// installed its copy.
+// install tells the target to install its copy, and then lets the reconciler start the instances.
+// It waits for a missing target until an operator declares it lost, because the copy may already be
+// installed.
 func (w worker) install(ctx context.Context, m cluster.Move) error {
 	step := task.Move{Step: task.MoveInstall, Tokens: map[string]uint64{}}
 	for _, id := range m.Volumes {

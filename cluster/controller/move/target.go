@@ -25,7 +25,7 @@ func checkSource(r store.Reader, id string) error {
 	return nil
 }
 
-// targets judges nodes for one cargo, with the scheduler's filters.
+// targets evaluates nodes for one move, with the scheduler's filters.
 type targets struct {
 	r        store.Reader
 	cargo    cargo
@@ -87,7 +87,7 @@ func (t *targets) resolve(m cluster.Move) (string, error) {
 	return cmp.Or(chosen, m.To), err
 }
 
-// checkPins refuses a cargo whose requirements name a node other than the target.
+// checkPins refuses a move if a requirement pins an instance, service or job to the source.
 func (t *targets) checkPins(m cluster.Move) error {
 	for _, i := range t.members {
 		needs, name := i.Spec.Requirements, i.Name
@@ -101,8 +101,8 @@ func (t *targets) checkPins(m cluster.Move) error {
 	return nil
 }
 
-// check refuses one node. Without room, it ignores what is free there: once the target has accepted
-// the cargo, its own reservation can make it full.
+// check returns an error if a node cannot be the target. Unless room is set, it ignores free
+// capacity, because the target's own reservation for the move can make it full.
 func (t *targets) check(id string, room bool) error {
 	n, err := state.Nodes.Get(t.r, id)
 	name := state.NodeName(n)
@@ -130,7 +130,7 @@ func (t *targets) check(id string, room bool) error {
 	return nil
 }
 
-// unsuitable says in a few words why a node could not take the cargo even if it were empty.
+// unsuitable says in a few words why a node could not be the target even if it were empty.
 func (t *targets) unsuitable(n cluster.Node) string {
 	inCeph := func(p cluster.Part) bool { return p.Storage == cluster.StorageCeph }
 	disk := func(v cluster.Volume) bool { return v.Content == cluster.ContentDisk }
@@ -170,7 +170,7 @@ func addressOf(n, source cluster.Node) netip.Addr {
 	return netip.Addr{}
 }
 
-// taken is what a node's instances hold, with those that other moves bring.
+// taken returns the resources reserved on a node, including those of incoming moves.
 func (t *targets) taken(node string) (sum cluster.Resources) {
 	for i := range state.Instances.By(t.r, state.ByNode, node) {
 		if i.State != cluster.Failed {
@@ -183,8 +183,8 @@ func (t *targets) taken(node string) (sum cluster.Resources) {
 	return sum
 }
 
-// lacking says what a node has too little of. Only the node knows its free bytes, so it checks
-// those itself.
+// lacking names the resource that a node has too little of. Only the node knows its free bytes, so
+// it checks those itself.
 func (t *targets) lacking(n cluster.Node) string {
 	free := t.rules.Overcommit.Of(n.Capacity).Sub(t.taken(n.ID)).Max(cluster.Resources{})
 	switch {
@@ -242,8 +242,8 @@ func (t *targets) choose(refused []string) (string, error) {
 	return "", state.Final(cluster.WithCause(err, cluster.CauseNoNode))
 }
 
-// rank orders suitable nodes, lowest first: by the instances of the cargo's services that they
-// have, and then by the share of their scarcest resource that would be in use.
+// rank orders suitable nodes, lowest first: by how many instances of the same services they run,
+// and then by the share of their scarcest resource that would be in use.
 func (t *targets) rank(n cluster.Node) []float64 {
 	peers := 0
 	for _, other := range slices.AppendSeq(slices.Clone(t.incoming[n.ID]), state.Instances.By(t.r, state.ByNode, n.ID)) {

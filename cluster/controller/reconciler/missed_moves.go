@@ -254,7 +254,8 @@ func (r *Reconciler) awaitsNodes(view store.Reader, i cluster.Instance) bool {
 	return r.lookups[i.ID] != nil
 }
 
-// markAwaited marks such an instance as missing, so that its node is asked again regularly.
+// markAwaited sets the state of such an instance to missing, so that its node is asked again
+// regularly.
 func (r *Reconciler) markAwaited(node, id string) {
 	const reason = "its node does not have it, and it may have moved before the store was restored; " +
 		"it starts without its data once all nodes have reported, or after `ciao store settle`"

@@ -3,8 +3,8 @@
 // tenant, or the store was restored from a backup.
 //
 // A source erases its copy only after the target has confirmed that it has installed its own, and
-// the store no longer records the cargo on the source. A source resumes only if the target can no
-// longer start. Start reading at settleSource.
+// the store no longer records the resources on the source. A source resumes only if the target can
+// no longer start. Start reading at settleSource.
 package collect
 
 import (

@@ -33,7 +33,7 @@ const (
 	nothing   = "nothing"
 )
 
-// world has one attempt, whose cargo is an instance, a volume and a snapshot. The test plays both
+// world has one attempt, which moves an instance, a volume and a snapshot. The test plays both
 // nodes, which check that a whole copy always exists and that only one may run.
 type world struct {
 	*testing.T

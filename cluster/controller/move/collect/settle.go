@@ -116,8 +116,8 @@ func (c *collector) release(ctx context.Context, a task.Attempt) error {
 	return err
 }
 
-// rolledBack reports whether the store has returned the cargo to the source after the commit, which
-// raises the tokens above those that the target has installed.
+// rolledBack reports whether the store has returned the resources to the source after the commit,
+// which raises the tokens above those that the target has installed.
 func rolledBack(r store.Reader, a task.Attempt) bool {
 	return slices.ContainsFunc(a.Volumes, func(id string) bool {
 		v := state.Volumes.Peek(r, id)
@@ -125,7 +125,7 @@ func rolledBack(r store.Reader, a task.Attempt) bool {
 	})
 }
 
-// complete records the cargo on the target, and then erases the source's copy.
+// complete records the resources on the target, and then erases the source's copy.
 func (c *collector) complete(ctx context.Context, a task.Attempt) error {
 	if _, err := c.env.Store.Update(ctx, func(tx store.Tx) error { return record(tx, a) }); err != nil {
 		return err

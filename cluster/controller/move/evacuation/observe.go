@@ -132,12 +132,13 @@ func (o observer) ofSnapshot(s cluster.Snapshot) cargo {
 	return c
 }
 
-// noteChange records that the cargo is between two states since a time, or since the request.
+// noteChange records when an item entered a transitional state, or the time of the request if that
+// is later.
 func (o observer) noteChange(c *cargo, since time.Time) {
 	c.changing = slices.MaxFunc([]time.Time{c.changing, since, o.node.Requested}, time.Time.Compare)
 }
 
-// addMoves adds the cargo's present and earlier moves, and whether another may begin.
+// addMoves adds an item's current and earlier moves, and whether another may begin.
 func (o observer) addMoves(c *cargo) {
 	failedOn := map[string]int{} // by target, also before the request
 	for m := range state.Moves.By(o.r, state.ByOriginal, c.ids[0]) {
@@ -172,7 +173,7 @@ func (o observer) addMoves(c *cargo) {
 	}
 }
 
-// turn is the first turn of the instances' services that has an obstacle.
+// turn returns the first obstacle that a service of the instances raises against their move.
 func (o observer) turn(instances []string) service.Turn {
 	for _, id := range servicesOf(o.r, instances) {
 		if s, err := state.Services.Get(o.r, id); err == nil {
@@ -206,7 +207,7 @@ func (o observer) besideOriginal(c cargo) string {
 	return ""
 }
 
-// otherTarget returns the suitable node on which the fewest moves of the cargo have failed.
+// otherTarget returns the suitable node on which the fewest moves of an item have failed.
 func (o observer) otherTarget(request move.Request, failedOn map[string]int) string {
 	nodes := slices.DeleteFunc(slices.Collect(state.Nodes.All(o.r)), func(n cluster.Node) bool { return n.ID == o.node.ID || n.Evacuated })
 	slices.SortStableFunc(nodes, func(a, b cluster.Node) int { return cmp.Compare(failedOn[a.ID], failedOn[b.ID]) })

@@ -29,11 +29,11 @@ const (
 	firstBackoff   = 5 * time.Minute
 	longestBackoff = time.Hour
 
-	// patience is how long a refusal is expected to pass while the cargo changes its state.
+	// patience is how long a refusal counts as transient while an item is changing state.
 	patience = 5 * time.Minute
 )
 
-// stage orders the cargo of a node. Snapshots are last, because most move with their originals.
+// stage orders the items on a node. Snapshots are last, because most move with their originals.
 type stage int
 
 const (
@@ -42,7 +42,7 @@ const (
 	snapshots
 )
 
-// cargo is what one move takes from the node.
+// cargo is one item of an evacuation: a group of instances, a volume or a snapshot.
 type cargo struct {
 	stage    stage
 	request  move.Request
@@ -56,7 +56,7 @@ type cargo struct {
 	move     *cluster.Move  // unfinished
 	failures []cluster.Move // failed or cancelled by an operator since the request, oldest first
 	refusal  error          // of a new move
-	changing time.Time      // since when it is between two states; zero if it is not
+	changing time.Time      // since when it is in a transitional state; zero if it is not
 	turn     service.Turn
 }
 
@@ -136,8 +136,8 @@ func (s situation) awaitsOriginal(snapshot cargo) bool {
 
 func (c cargo) name() string { return cmp.Or(c.members[0].Noun, "instance") + " " + c.members[0].Name }
 
-// obstacle says why the cargo stays; the reason is empty if it moves or only waits. until is when
-// that changes by itself. stays has the names of the earlier cargo that stays, by id.
+// obstacle says why an item stays; the reason is empty if it moves or only waits. until is when
+// that changes by itself. stays has the names of the earlier items that stay, by id.
 func (c cargo) obstacle(now time.Time, stays map[string]string) (reason string, cause cluster.Cause, until time.Time) {
 	for _, id := range c.original {
 		if name, found := stays[id]; found {
@@ -158,7 +158,7 @@ func (c cargo) obstacle(now time.Time, stays map[string]string) (reason string, 
 	return "", "", c.turn.Overdue
 }
 
-// failure is the obstacle that the cargo's last move has left.
+// failure returns the obstacle that results from an item's last failed or cancelled move.
 func (c cargo) failure(now time.Time) (reason string, cause cluster.Cause, until time.Time) {
 	if len(c.failures) == 0 {
 		return "", "", until

@@ -84,7 +84,7 @@ func apply(ctx context.Context, env loop.Env, planned cluster.Node, d decision) 
 
 func begin(tx store.Tx, overcommit cluster.Overcommit, n cluster.Node, c cargo) error {
 	m, err := move.Preview(tx, overcommit, c.request)
-	if err != nil || m.From != n.ID { // an earlier step has taken the room, or the cargo
+	if err != nil || m.From != n.ID { // an earlier step has used the capacity, or begun this move
 		return errOutdated
 	}
 	for _, id := range servicesOf(tx, m.Instances) {
