@@ -20,13 +20,13 @@ import (
 // removes files, so it needs no free space.
 //
 //	ID/attempt.json         a record; without it the directory is a leftover
-//	ID/prepared             the source is sealed, or the target's copy is complete
+//	ID/mark                 the source is sealed, or the target's copy is complete
 //	ID/volumes/VOLUME/      on the target: the staged data, which Install renames
 //	ID/snapshots/SNAPSHOT/
 //	ID/instances/INSTANCE/  own data, in the layout of the worker's waiting area
 const (
 	recordFile   = "attempt.json"
-	preparedFile = "prepared"
+	preparedFile = "mark"
 	volumesDir   = "volumes"
 	snapshotsDir = "snapshots"
 	instancesDir = "instances"
