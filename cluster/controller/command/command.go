@@ -15,6 +15,10 @@ import (
 // Start returns the command that starts an instance, without the paths of its subnet.
 func Start(r store.Reader, i cluster.Instance, controller string) payload.Start {
 	tenant, _ := state.Tenants.Get(r, i.Tenant) // a CNCI may outlive it
+	// A VM that migrates live keeps the size that it runs with.
+	if resize := i.Resize; resize != nil && resize.Generation == i.Generation && resize.Running != (cluster.Resources{}) {
+		i.Spec.Requirements.VCPUs, i.Spec.Requirements.MemoryMiB = resize.Running.CPU, resize.Running.MemoryMiB
+	}
 	body := payload.Start{
 		Instance:   i.ID,
 		Generation: i.Generation,

@@ -93,6 +93,7 @@ func arrive(i *cluster.Instance, m cluster.Move, now time.Time) {
 	i.Restarts, i.Refusals = 0, nil
 	if m.Live && i.State == cluster.Active {
 		i.Resuming, i.Paused = true, true
+		carryResize(i, i.Generation-1)
 	} else {
 		state.Enter(i, cluster.Scheduled, "", now)
 	}
@@ -126,9 +127,18 @@ func settleArrival(tx store.Tx, m cluster.Move, back bool) error {
 		edit(tx, state.Snapshots, m.Snapshots, func(s *cluster.Snapshot) bool { return settle(&s.Arriving, &s.Node) }))
 }
 
+// carryResize keeps a VM's resize waiting for the next start, although the generation has changed.
+func carryResize(i *cluster.Instance, previous uint64) {
+	if i.Resize != nil && i.Resize.Generation == previous {
+		i.Resize = new(*i.Resize)
+		i.Resize.Generation = i.Generation
+	}
+}
+
 // takeBack undoes arrive. No node was sent the new generation, and the source resumes the old one.
 func takeBack(i *cluster.Instance, now time.Time) {
 	i.Generation--
+	carryResize(i, i.Generation+1)
 	i.Explanation = "its move to another node failed"
 	switch {
 	case running(*i):

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/command"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -231,6 +232,27 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: without a target, it goes to %q (%v)", c.want, m.To, err)
 		}
 	}
+}
+
+func TestResizeOfALiveVMStillWaitsForItsNextStart(t *testing.T) {
+	running := cluster.Resources{CPU: 1000, MemoryMiB: 200}
+	i := cluster.Instance{
+		Kind: cluster.KindVM, Generation: 1, State: cluster.Active, Desired: cluster.WantActive, Resize: &cluster.Resize{Running: running, Generation: 1},
+		Spec: cluster.WorkloadSpec{Kind: cluster.KindVM, Requirements: cluster.Requirements{VCPUs: 1000, MemoryMiB: 100}},
+	}
+	view := newFixture(t).db.Latest()
+	starts := func(when string, i cluster.Instance, want int64) {
+		if got := command.Start(view, i, "").Spec.Requirements.MemoryMiB; got != want {
+			t.Errorf("%s, its start has %d MiB, want %d", when, got, want)
+		}
+	}
+	restarted := i
+	arrive(&restarted, cluster.Move{}, time.Now())
+	starts("after a move with a restart", restarted, 100)
+	arrive(&i, cluster.Move{Live: true}, time.Now())
+	starts("after a live move", i, 200)
+	takeBack(&i, time.Now())
+	starts("after a rollback", i, 200)
 }
 
 func TestNodeSendsTwoMovesAtATime(t *testing.T) {
