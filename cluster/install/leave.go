@@ -214,11 +214,26 @@ func (m Machine) removeRemains(ctx context.Context, settings config.Cluster) err
 func (m Machine) removeFiles() error {
 	problems := []error{os.RemoveAll(m.ClusterFile())}
 	for _, name := range []string{"scheduler", "controller", "launcher", "edge", "daemons", restoreCaches, restoreRecord, leaving, "lock"} {
-		problems = append(problems, os.RemoveAll(m.state(name)))
+		problems = append(problems, removeExceptMountPoints(m.state(name)))
 	}
 	problems = append(problems, os.RemoveAll(m.AdminFile()), os.RemoveAll(m.pki().Directory))
 	m.removeEmptyDirectories()
 	return errors.Join(problems...)
+}
+
+// removeExceptMountPoints is os.RemoveAll, but accepts that mount points remain, such as that of a
+// disk for volumes, if they are empty.
+func removeExceptMountPoints(path string) error {
+	failure := os.RemoveAll(path)
+	if !errors.Is(failure, syscall.EBUSY) {
+		return failure
+	}
+	return filepath.WalkDir(path, func(_ string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.IsDir() {
+			return failure
+		}
+		return nil
+	})
 }
 
 func (m Machine) removeEmptyDirectories() {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/google/uuid"
@@ -25,6 +26,20 @@ func TestLeaveWithoutClusterFile(t *testing.T) {
 		if errors.Is(err, cluster.ErrConflict) == force || (gone != nil) != force {
 			t.Errorf("with force %t: %v; the volume: %v", force, err, gone)
 		}
+	}
+}
+
+func TestLeaveEmptiesAMountPoint(t *testing.T) {
+	require.Root(t)
+	m := install.Machine{Root: t.TempDir()}
+	volumes := filepath.Join(m.Root, "var/lib/ciao/launcher/volumes")
+	require.NoError(t, errors.Join(os.MkdirAll(volumes, 0o700), os.MkdirAll(filepath.Join(m.Root, "etc/ciao/pki"), 0o700)))
+	require.NoError(t, syscall.Mount("tmpfs", volumes, "tmpfs", 0, ""))
+	defer syscall.Unmount(volumes, 0)
+	require.NoError(t, os.WriteFile(filepath.Join(volumes, uuid.NewString()), nil, 0o600))
+	_, err := m.Leave(t.Context(), true, nil)
+	if left, _ := os.ReadDir(volumes); err != nil || len(left) > 0 {
+		t.Errorf("got %v, and %v is left", err, left)
 	}
 }
 
