@@ -20,7 +20,7 @@ var Nodes = Noun[api.Node]{
 	Name:    func(n api.Node) string { return n.Hostname },
 	Columns: "hostname, state, roles, kinds, labels, running, vcpus, memory, disk, load, underlay, seen, id, storages, not reached, reason",
 	Values: map[string]func(api.Node) string{
-		"reason":  func(n api.Node) string { return reasonOr(n.Reason, n.Attention) },
+		"reason":  nodeReason,
 		"running": func(n api.Node) string { return fmt.Sprintf("%d/%d", n.Running, n.Instances) },
 		"vcpus":   func(n api.Node) string { return allocated(n.VCPUsAllocated, n.VCPUsLimit, n.VCPUs, "") },
 		"memory": func(n api.Node) string {
@@ -38,6 +38,14 @@ var Nodes = Noun[api.Node]{
 	Remove: (*client.Client).DeleteNode,
 
 	Attention: func(n api.Node) *cluster.Concern { return n.Attention },
+}
+
+func nodeReason(n api.Node) string {
+	reason := reasonOr(n.Reason, n.Attention)
+	if reason == "" && n.Remaining.Items > 0 {
+		return "evacuating: " + Emptying(n)
+	}
+	return reason
 }
 
 // allocated formats an amount and its limit, and the physical capacity if that differs.

@@ -34,6 +34,12 @@ var Moves = Noun[api.Move]{
 			}
 			return Size(m.Options.Bandwidth) + "/s"
 		},
+		"reason": func(m api.Move) string {
+			if m.Cancelling && !m.Phase.Ended() {
+				return "it is being cancelled"
+			}
+			return m.Reason
+		},
 		"progress": MoveProgress,
 		"warnings": func(m api.Move) string { return strings.Join(m.Warnings, "; ") },
 		"sent":     func(m api.Move) string { return Size(m.Sent) },

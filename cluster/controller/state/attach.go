@@ -49,7 +49,8 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return fmt.Errorf("%w: it is not in Ceph, and instance %s has restart: any-node; use a volume that was created with `--storage ceph`",
 			cluster.ErrInvalid, i.Name)
 	case v.Node != "" && i.Node != "" && v.Node != i.Node:
-		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; attach it when you create an instance (`ciao create instance … --volume`)",
+		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; attach it when you create an instance (`ciao create instance … --volume`), "+
+			"or ask an operator to run `ciao move --volume`",
 			cluster.ErrConflict, v.Node, i.Name, i.Node)
 	case len(own) >= cluster.MaxVolumes(i.Kind):
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))

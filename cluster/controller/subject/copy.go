@@ -226,7 +226,7 @@ func (c Copy) local(p cluster.Part) bool {
 
 // checkBeside refuses volumes that tie their instance to a node other than the copy's.
 func (c Copy) checkBeside(volumes []cluster.Volume) error {
-	remedy := "use a backup, or create a new instance with --from"
+	remedy := "use a backup, create a new instance with --from, or ask an operator to run `ciao move --volume`"
 	if c.Source.Deletion != "" {
 		remedy = "first undelete that volume with --replace, or undelete the instance with --as"
 	}

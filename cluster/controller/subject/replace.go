@@ -112,7 +112,8 @@ func (p *replacement) checkPlace(title, node string, part cluster.Part) error {
 		return nil
 	}
 	if p.c.local(part) && node != p.c.Node {
-		return state.Conflictf("%s and %s are on different nodes; use a backup, or create a new one with --from", title, p.c.Title)
+		return state.Conflictf("%s and %s are on different nodes; use a backup, create a new one with --from, or ask an operator to run `ciao move --snapshot`",
+			title, p.c.Title)
 	}
 	return CheckNode(p.tx, node, state.RestoreFeature(p.c.Source))
 }
