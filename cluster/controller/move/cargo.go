@@ -3,6 +3,7 @@ package move
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -35,12 +36,16 @@ type cargo struct {
 	staying   int // snapshots that do not fit
 }
 
+var errSubjectGone = state.Conflictf("it was deleted during the move; if an update has replaced it, move the new instance")
+
 // gather collects the resources that move with a subject, for the move with the given id. It adds
-// no row to a transaction's read set. It returns ErrNotFound if the subject is gone, and
-// ErrConflict if it cannot move.
+// no row to a transaction's read set. It returns ErrNotFound if the subject of a new move does not
+// exist, and ErrConflict if it cannot move.
 func gather(r store.Reader, subject, move string) (cargo, error) {
 	g := &closure{r: r, seen: map[string]bool{}}
-	if err := g.addSubject(subject); err != nil {
+	if err := g.addSubject(subject); move != "" && errors.Is(err, cluster.ErrNotFound) {
+		return g.cargo, errSubjectGone
+	} else if err != nil {
 		return g.cargo, err
 	}
 	for k := 0; k < len(g.queue) && g.rows() <= maxRows; k++ {

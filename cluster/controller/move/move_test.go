@@ -186,6 +186,16 @@ func TestRollbackNeedsASourceThatIsNotLost(t *testing.T) {
 	}
 }
 
+func TestMoveOfADeletedInstanceNamesTheRemedy(t *testing.T) {
+	view := newFixture(t).db.Latest()
+	if _, err := gather(view, id("gone"), id("move")); !errors.Is(err, errSubjectGone) {
+		t.Errorf("during a move, the error is %v", err)
+	}
+	if _, err := gather(view, id("gone"), ""); !errors.Is(err, cluster.ErrNotFound) {
+		t.Errorf("for a new move, the error is %v", err)
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	needs := func(change func(*cluster.Requirements)) func(fixture) {
 		return func(f fixture) { f.instance("db", func(i *cluster.Instance) { change(&i.Spec.Requirements) }) }

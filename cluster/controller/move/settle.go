@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -149,7 +150,8 @@ func (w worker) release(ctx context.Context, m cluster.Move) error {
 		if told != nil || !retries(*m) || slices.Contains(m.Refused, m.To) && !w.hasAlternative(tx, *m) {
 			return end(tx, m)
 		}
-		m.Phase, m.Attempt, m.Reason, m.Cause = cluster.MovePending, "", state.Clip("retrying after: "+m.Reason), ""
+		failure, _, _ := strings.Cut(m.Reason, "; ") // its remedy is not needed yet
+		m.Phase, m.Attempt, m.Reason, m.Cause = cluster.MovePending, "", state.Clip("retrying after: "+failure), ""
 		return nil
 	})
 }
