@@ -19,8 +19,9 @@ type Turn struct {
 }
 
 // TurnOf decides whether instances that move together may do so now. Only one move of a service
-// runs at a time, and none during an update. A ready instance also needs all others to be ready,
-// except those that a user has stopped. since is when the instances began to wait.
+// runs at a time. None does during an update, unless the update must replace one of the instances:
+// their successors cannot start on an evacuated node. A ready instance also needs all others to be
+// ready, except those that a user has stopped. since is when the instances began to wait.
 func TurnOf(r store.Reader, s cluster.Service, instances []string, since time.Time) Turn {
 	all := locatedRoster(r, s)
 	since = latest(since, s.Rollout.Changed)
@@ -44,7 +45,9 @@ func TurnOf(r store.Reader, s cluster.Service, instances []string, since time.Ti
 
 func (r *roster) obstacleToMove(instances []string) string {
 	inStep := func(m *member) bool { return m.Member.Restarting || m.good() && m.onTrial() }
-	if r.service.Rollout.Active() && !r.halted() || slices.ContainsFunc(r.staying(), inStep) {
+	holdsUpdate := func(m *member) bool { return slices.Contains(instances, m.ID) && m.needs == replace }
+	updating := r.service.Rollout.Active() && !r.halted() && !slices.ContainsFunc(r.staying(), holdsUpdate)
+	if updating || slices.ContainsFunc(r.staying(), inStep) {
 		return fmt.Sprintf("service %s is being updated; wait for that, or pause the update", r.service.Name)
 	}
 	var serving, stopped int

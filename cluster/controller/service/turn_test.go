@@ -90,6 +90,39 @@ func TestMovesKeepTheGuarantees(t *testing.T) {
 	}
 }
 
+// An update cannot replace an instance whose volume is on an evacuated node, so the move goes
+// first, however long it takes.
+func TestUpdateThatReplacesWaitsForTheMove(t *testing.T) {
+	inWorld(t, func(w *world) {
+		volume := cluster.VolumeSpec{Target: "/db", SizeMiB: 100}
+		w.deploy(cluster.RolloutComplete, container("postgres", cluster.StopFirst, volume), 1)
+		old := w.instance("web-1")
+		putOn := func(node string) {
+			edit(w, state.Instances.Table, old.ID, func(i *cluster.Instance) { i.Node = node })
+			for v := range state.Volumes.By(w.db.Latest(), state.ByInstance, old.ID) {
+				edit(w, state.Volumes.Table, v.ID, func(v *cluster.Volume) { v.Node, v.Made = node, true })
+			}
+		}
+		putOn("a")
+		w.setNode("a", cluster.NodeMaintenance)
+		edit(w, state.Nodes, "a", func(n *cluster.Node) { n.WithData = true })
+		w.ok(w.put(container("postgres:2", cluster.StopFirst, volume), 1))
+		if w.run(1); w.service().Obstacle.Reason == "" || !w.beginMove(old) {
+			w.Fatalf("the update has the obstacle %q, and the move does not get its turn", w.service().Obstacle.Reason)
+		}
+		w.run(60)
+		turn := TurnOf(w.db.Latest(), w.service(), []string{old.ID}, time.Now())
+		if s := w.service(); turn != (Turn{}) || s.Rollout.State != cluster.RolloutUpdating {
+			w.Fatalf("during the move, its turn is %+v, and the update %+v", turn, s.Rollout)
+		}
+		putOn("b")
+		w.endMoves()
+		if w.settle(cluster.RolloutComplete); w.instance("web-1").ID == old.ID {
+			w.Error("the instance was not replaced")
+		}
+	})
+}
+
 func TestTurnWaitsForReadyInstances(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deploy(cluster.RolloutComplete, container("postgres", cluster.StopFirst), 2)

@@ -94,6 +94,7 @@ func (p *planner) update() (stopped bool) {
 			data := ListSome(p.replacedData(), ", ")
 			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", data))
 			return true
+		case m.needs == replace && m.moving && m.movable: // its successor starts on the move's target
 		case p.exhausted(), m.good() && waits[k]:
 		case !p.hasTurn(m, early):
 			waits[k] = m.good()
