@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/statefile"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // lingering is how long the target keeps the link open for the source to read its last notice.
@@ -73,6 +74,9 @@ func (t *target) run(ctx context.Context) error {
 	last := notice{Reached: complete}
 	if err = t.receive(ctx); err != nil {
 		last = failureNotice(t.describe(err))
+	}
+	if last.Cause == cluster.CauseInterrupted { // a source that has failed first knows the reason
+		_ = wait.Sleep(ctx, t.scaled(2*explanationWait))
 	}
 	if t.control.Encode(last) == nil {
 		select {

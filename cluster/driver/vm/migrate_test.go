@@ -305,6 +305,7 @@ func TestMigrationFailures(t *testing.T) {
 			j.out.MaxPause, j.blocking = 2*time.Second, true
 			j.out.CaughtUp = func(ctx context.Context) error { j.stalled.Store(true); <-ctx.Done(); return ctx.Err() }
 		}, errStalled},
+		"no time for a pause":        {func(j *journey, _ context.CancelFunc) { j.out.MaxPause = time.Nanosecond }, cluster.ErrConflict},
 		"cancelled in the mirror":    {func(j *journey, cancel context.CancelFunc) { j.out.Report = func(cluster.CopyProgress) { cancel() } }, context.Canceled},
 		"refused after the mirror":   {func(j *journey, _ context.CancelFunc) { j.out.CaughtUp = func(context.Context) error { return broken } }, broken},
 		"a killed target":            {func(j *journey, _ context.CancelFunc) { j.opening = at(memoryStream, target.carrier(j.id).Kill) }, cluster.ErrUnavailable},
