@@ -101,7 +101,7 @@ func (c *Controller) drain(ctx context.Context, id string) (cluster.Node, error)
 		staying, _ = c.staying(tx, *n)
 		refusal = cluster.WouldLose(localData(tx, id))
 		if refusal == nil {
-			refusal = needSubstitute(tx, *n)
+			refusal = cmp.Or(needSubstitute(tx, *n), needOtherIngressNode(tx, id))
 		}
 		if refusal = cluster.Wrap(refusal, "node %q", state.NodeName(*n)); refusal == nil {
 			refusal = members.CheckRelease(tx, id)
@@ -171,7 +171,15 @@ func checkLeaveWithData(r store.Reader, n cluster.Node) error {
 	case state.Restored(r):
 		return cluster.WouldLose([]string{unsettledData})
 	}
-	return cmp.Or(needSubstitute(r, n), members.CheckRelease(r, n.ID))
+	return cmp.Or(needSubstitute(r, n), needOtherIngressNode(r, n.ID), members.CheckRelease(r, n.ID))
+}
+
+// needOtherIngressNode returns an error if routes would go offline with a node.
+func needOtherIngressNode(r store.Reader, node string) error {
+	if ingress, _ := state.Ingress.Get(r, state.IngressKey); slices.Equal(ingress.Nodes, []string{node}) {
+		return fmt.Errorf("%w: it is the only node of the ingress; first run `ciao update ingress --node OTHER`, and update your DNS records", cluster.ErrConflict)
+	}
+	return nil
 }
 
 func errStaying(staying []cluster.Stay) error {

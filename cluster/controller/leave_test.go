@@ -84,6 +84,23 @@ func TestLeaveRefusesToLoseData(t *testing.T) {
 }
 
 // A leave that is refused midway, or called off by a join, undoes its own evacuation only.
+func TestOnlyIngressNodeCannotLeave(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node := w.fake.order[0]
+		w.untilNode(node, cluster.NodeReady)
+		other := w.readyNode(2)
+		for _, how := range []Departure{{}, {WithData: true}} {
+			w.write(func(tx store.Tx) error { return state.Ingress.Put(tx, cluster.Ingress{Nodes: []string{node}}) })
+			if n, _, err := w.c.Leave(w.ctx, node, how); !errors.Is(err, cluster.ErrConflict) || n.Evacuated {
+				t.Errorf("%+v: evacuated: %t, %v", how, n.Evacuated, err)
+			}
+		}
+		w.write(func(tx store.Tx) error { return state.Ingress.Put(tx, cluster.Ingress{Nodes: []string{node, other}}) })
+		_, _, err := w.c.Leave(w.ctx, node, Departure{})
+		require.NoError(t, err)
+	})
+}
+
 func TestLeaveIsUndone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		node := w.fake.order[0]

@@ -19,7 +19,7 @@ func (c cargo) check(r store.Reader, move string) error {
 		for other := range state.Moves.By(r, state.ByOriginal, id) {
 			// If two queued moves have come to overlap, the first to begin takes all.
 			if other.ID != move && !other.Phase.Ended() && (move == "" || other.Attempts > 0) {
-				return state.Conflictf("%s is already part of move %s (%s); wait until that has finished, or cancel it", c.name, other.ID, other.Name)
+				return state.Conflictf("%s is already part of move %s (%s); wait until that has finished, or cancel it unless it is committed", c.name, other.ID, other.Name)
 			}
 		}
 	}

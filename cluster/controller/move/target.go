@@ -95,7 +95,11 @@ func (t *targets) checkPins(m cluster.Move) error {
 			name = "instance " + name
 		}
 		if needs.Node == m.From || needs.Hostname != "" && strings.EqualFold(needs.Hostname, t.source.Hostname) {
-			return state.Conflictf("%s requires node %s; to move it, remove node and hostname from the requirements of its workload", name, state.NodeName(t.source))
+			remedy := "remove node and hostname from the requirements of its workload"
+			if t.source.Evacuated { // an update cannot replace it there
+				remedy = "run `ciao restore " + state.NodeName(t.source) + "`, " + remedy + ", and evacuate again"
+			}
+			return state.Conflictf("%s requires node %s; to move it, %s", name, state.NodeName(t.source), remedy)
 		}
 	}
 	return nil
