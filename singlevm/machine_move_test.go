@@ -98,6 +98,16 @@ func movesContainer(t *testing.T) {
 
 	s.ciao("rollback", "instance", "db", "--to", "monday", "--wait")
 	s.prints("db", "cat /notes/day /state/day", "monday monday")
+
+	// Restored VOLUME data moves before its first use, and then fills a volume that covers it.
+	write("thursday")
+	s.ciao("stop", "instance", "db", "--wait")
+	s.ciao("rollback", "instance", "db", "--to", "monday", "--wait")
+	s.moveOn("db")
+	s.createVolume("state", 8)
+	s.ciao("attach", "volume", "state", "db", "--target", "/state", "--wait")
+	s.ciao("start", "instance", "db", "--wait")
+	s.prints("db", "cat /notes/day /state/day", "monday monday")
 }
 
 // movesVolumes moves the volume of a process, a shared one, and a detached one.
