@@ -131,6 +131,9 @@ func (c shellCommand) run(t *testing.T) {
 	if slices.Contains(c.args, "connection") && strings.Contains(problems.String(), "the connection is refused") {
 		want = 1 // that is an answer, too
 	}
+	if slices.Contains(c.args, "move") && strings.Contains(problems.String(), "does not support moves") {
+		want = 4 // the controller has found the data, on a simulated node
+	}
 	if code != want && ctx.Err() != context.Canceled {
 		t.Errorf("ciao %s: exit code %d: %s", strings.Join(c.args, " "), code, &problems)
 	}
