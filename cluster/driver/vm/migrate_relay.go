@@ -9,13 +9,19 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
-const relayBuffer = 256 << 10
+// With the default sizes, QEMU and the relay mostly wait for each other. What the buffers hold when
+// the guest pauses adds to its pause.
+const (
+	relayBuffer = 1 << 20
+	sendBuffer  = 2 << 20
+)
 
 // relays copy between QEMU's sockets and the streams to another node.
 type relays struct {
@@ -33,6 +39,7 @@ func (r *relays) open(ctx context.Context, streams driver.Streams, name string, 
 	if err != nil {
 		return nil, errors.Join(err, stream.Close())
 	}
+	setSendBuffer(its)
 	r.join(ours, stream, hangUp)
 	return its, nil
 }
@@ -42,6 +49,9 @@ func (r *relays) join(local, stream net.Conn, hangUp bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.conns = append(r.conns, local, stream)
+	if socket, is := local.(syscall.Conn); is {
+		setSendBuffer(socket)
+	}
 	go func() {
 		if relay(stream, local) != nil && hangUp {
 			local.Close()
@@ -53,6 +63,13 @@ func (r *relays) join(local, stream net.Conn, hangUp bool) {
 			local.Close()
 		}
 	}()
+}
+
+// setSendBuffer exceeds net.core.wmem_max. If that is not permitted, the relay is only slower.
+func setSendBuffer(socket syscall.Conn) {
+	if raw, err := socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, sendBuffer) })
+	}
 }
 
 func relay(to io.Writer, from io.Reader) error {
