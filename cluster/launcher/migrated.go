@@ -44,9 +44,9 @@ func (j *job) resumeToStop(ctx context.Context) error {
 	return j.startCarrier(ctx)
 }
 
-// succeed takes over a volume in shared storage from the source of a live migration, if the paused
-// guest has it open. It reports whether that is the case.
-func (j *job) succeed(ctx context.Context, v payload.Volume, status func() (driver.Status, error)) (bool, error) {
+// takeOverFromSource transfers a volume in shared storage from the source of a live migration to
+// this node. It returns false, and does nothing, unless the paused guest has the volume open.
+func (j *job) takeOverFromSource(ctx context.Context, v payload.Volume, status func() (driver.Status, error)) (bool, error) {
 	holders, migrated := j.record.Arrived.Holders[v.ID]
 	successor, able := j.launcher.config.Ceph.(storage.Successor)
 	if !migrated || !able || j.record.Arrived.Generation != j.record.Generation {

@@ -258,8 +258,8 @@ func (j *job) takeVolumes(ctx context.Context) error {
 		return now.Condition == driver.Running, err
 	}
 	for _, v := range j.record.Volumes {
-		succeeded, err := j.succeed(ctx, v, status)
-		if err == nil && !succeeded {
+		taken, err := j.takeOverFromSource(ctx, v, status)
+		if err == nil && !taken {
 			err = j.fence(ctx, v, runs)
 		}
 		if err != nil {

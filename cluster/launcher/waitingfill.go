@@ -17,8 +17,8 @@ import (
 )
 
 // The VOLUME directories of a moved or restored container wait in the worker's area until the
-// container adopts them. A new volume that covers such data must be filled from it, not from the
-// image or from the container's previous files.
+// driver imports (adopts) them into the container. A new volume that is mounted over such data must
+// be filled from it, not from the image or from the container's previous files.
 
 // adoptBeforeMounts adopts the waiting data before the driver mounts the instance's volumes, if an
 // empty volume overlaps that data, or if any volume covers moved data, which has no other copy. A

@@ -49,7 +49,8 @@ type Link struct {
 	slots    map[string]*slot
 }
 
-// slot passes a stream's connection to the caller of Stream, whichever comes first.
+// slot is the rendezvous between an incoming connection and the Stream call with the same name.
+// Either may happen first.
 type slot struct {
 	claimed  bool          // by Stream
 	admitted bool          // by the listener

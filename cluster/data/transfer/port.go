@@ -131,13 +131,14 @@ func (p *Port) Connect(ctx context.Context, attempt string, ticket task.Ticket, 
 	return link, nil
 }
 
-// checkTicket validates a ticket, and checks that own, its source or its target, is this node.
-func (p *Port) checkTicket(attempt string, ticket task.Ticket, own string) error {
+// checkTicket validates a ticket. local is the end of the ticket (From or To) that must be this
+// node.
+func (p *Port) checkTicket(attempt string, ticket task.Ticket, local string) error {
 	switch {
 	case !validField(attempt) || !validField(ticket.Secret) || ticket.From == "" || ticket.To == "" || ticket.From == ticket.To:
 		return fmt.Errorf("%w: a ticket needs an attempt, a secret and two nodes", cluster.ErrInvalid)
-	case own != p.config.Node:
-		return fmt.Errorf("%w: the ticket is for node %s, but this is node %s", cluster.ErrInvalid, own, p.config.Node)
+	case local != p.config.Node:
+		return fmt.Errorf("%w: the ticket is for node %s, but this is node %s", cluster.ErrInvalid, local, p.config.Node)
 	}
 	return nil
 }

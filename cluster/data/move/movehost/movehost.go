@@ -66,7 +66,8 @@ type Departure interface {
 
 	// Thaw returns the instances to the launcher, which then carries out the waiting commands.
 	Thaw()
-	// Drop erases the instances, and keeps the volumes frozen until Thaw. It is idempotent.
+	// Drop erases the instances. Commands for the volumes stay blocked until Thaw is called. It is
+	// idempotent.
 	Drop(ctx context.Context) error
 }
 
