@@ -320,6 +320,23 @@ func TestMoveTriesAnotherChosenTarget(t *testing.T) {
 	})
 }
 
+func TestMoveAvoidsATargetWithAnotherImage(t *testing.T) {
+	inHaul(t, 0, func(h haul) {
+		var refused bool
+		h.onStep(func(_ string, step task.Move) error {
+			if step.Step != task.MoveCopy || refused {
+				return nil
+			}
+			refused = true
+			return cluster.WithCause(errors.New("another version of the image"), cluster.CauseNoNode)
+		})
+		first := h.begin("a")
+		if m := h.reach(first, cluster.MoveDone); m.To == first.To {
+			t.Errorf("the move is %+v", m)
+		}
+	})
+}
+
 func TestMoveGivesUpAfterThreeInterruptions(t *testing.T) {
 	inHaul(t, 0, func(h haul) {
 		h.onStep(func(_ string, step task.Move) error {

@@ -22,15 +22,15 @@ import (
 )
 
 // isRefused expects a conflict before anything stops, and plans the next attempt.
-func (j *journey) isRefused(reason string) {
+func (j *journey) isRefused(reason string, cause cluster.Cause) {
 	j.Helper()
 	j.steps(task.MoveExpect)
 	_, err := j.step(task.MoveBegin) // the refusal may overtake its answer
 	if err == nil {
 		_, err = j.step(task.MoveCopy)
 	}
-	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), reason) {
-		j.Fatalf("got %v, want a conflict with %q", err, reason)
+	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), reason) || cluster.CauseOf(err) != cause {
+		j.Fatalf("got %v (%s), want a conflict with %q (%s)", err, cluster.CauseOf(err), reason, cause)
 	}
 	j.isOn(j.from, j.to, "early")
 	j.plan()
@@ -39,7 +39,7 @@ func (j *journey) isRefused(reason string) {
 func TestMoveRefusesAnotherImage(t *testing.T) {
 	j := newJourney(t, cluster.KindContainer)
 	j.to.engine.image.Store("newer")
-	j.isRefused("another version of image")
+	j.isRefused("another version of image", cluster.CauseNoNode)
 	j.attempt.Cargo.Instances[0].Start.Spec.Pull = cluster.PullAlways
 	j.seal()
 }
@@ -47,7 +47,7 @@ func TestMoveRefusesAnotherImage(t *testing.T) {
 func TestMoveRefusesDataWithoutAVolumeInTheImage(t *testing.T) {
 	j := newJourney(t, cluster.KindContainer)
 	j.to.engine.plain.Store(true)
-	j.isRefused("no longer declares")
+	j.isRefused("no longer declares", "")
 	require.NoError(t, os.Remove(j.files(j.from)[1]))
 	j.seal() // an empty directory is no obstacle
 }

@@ -48,7 +48,7 @@ func (w worker) attempt(ctx context.Context, m cluster.Move) error {
 	if err = s.run(ctx); err == nil || ctx.Err() != nil {
 		return nil
 	}
-	return w.undo(ctx, s.move, err, s.move.Phase == cluster.MovePending && s.move.Chosen && refuses(err))
+	return w.undo(ctx, s.move, err, s.move.Chosen && refuses(s.move.Phase, err))
 }
 
 // awaitTurn waits while the move has an obstacle, and fails the move if that lasts too long.

@@ -25,7 +25,7 @@ func checkSource(r store.Reader, id string) error {
 	return nil
 }
 
-// targets evaluates nodes for one move, with the scheduler's filters.
+// targets finds and validates the target node of a move, using the scheduler's filters.
 type targets struct {
 	r        store.Reader
 	cargo    cargo
@@ -270,7 +270,9 @@ func share[T ~int64](taken, limit T) float64 {
 	return float64(taken) / float64(limit)
 }
 
-// refuses reports whether the error of a target's first steps may not recur with another node.
-func refuses(err error) bool {
-	return cluster.CauseOf(err) == cluster.CauseNotLive || errors.Is(err, cluster.ErrNoCapacity)
+// refuses reports whether the target has rejected a move that another node may accept. It checks
+// images while the copy runs, and everything else before.
+func refuses(phase cluster.MovePhase, err error) bool {
+	cause := cluster.CauseOf(err)
+	return cause == cluster.CauseNoNode || phase == cluster.MovePending && (cause == cluster.CauseNotLive || errors.Is(err, cluster.ErrNoCapacity))
 }

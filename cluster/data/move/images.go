@@ -17,7 +17,7 @@ type imageIdentifier interface {
 	IdentifyImage(context.Context, driver.Instance) ([]string, error)
 }
 
-// volumeDeclarer is a driver whose instances can adopt only the directories that their image
+// volumeDeclarer is a driver that can import VOLUME data only at the paths that an instance's image
 // declares.
 type volumeDeclarer interface {
 	// DeclaredVolumes returns the VOLUME paths of the image that a new instance would get.
@@ -45,8 +45,8 @@ func (m *Mover) identifyImage(ctx context.Context, s payload.Start) ([]string, e
 }
 
 // checkDeclared refuses an instance that has kept the VOLUME data of an earlier image at a path
-// that its present image does not declare. A new container could not adopt that data, and would not
-// start.
+// that its present image does not declare. A new container could not import that data, and would
+// not start.
 func (m *Mover) checkDeclared(ctx context.Context, s payload.Start, parts []part) error {
 	declarer, able := m.host.Driver(s.Kind).(volumeDeclarer)
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p part) bool {
@@ -86,7 +86,8 @@ func (t *target) checkIdentity(ctx context.Context, s payload.Start) error {
 	if err != nil || slices.ContainsFunc(here, func(id string) bool { return slices.Contains(there, id) }) {
 		return err
 	}
-	return fmt.Errorf("%w: %s has another version of image %s than instance %s, and that may not read its data; "+
+	err = fmt.Errorf("%w: %s has another version of image %s than instance %s, and that may not read its data; "+
 		"copy the instance's image there with `docker save`, `docker load` and `docker tag`, or update the instance first",
 		cluster.ErrConflict, t.host.Name(), s.Spec.Image, s.Name)
+	return cluster.WithCause(err, cluster.CauseNoNode)
 }

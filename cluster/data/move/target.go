@@ -73,7 +73,7 @@ func (t *target) run(ctx context.Context) error {
 	t.control = newControl(conn)
 	last := notice{Reached: complete}
 	if err = t.receive(ctx); err != nil {
-		last = failureNotice(t.describe(err))
+		last = failureNotice(t.explainFullDisk(err))
 	}
 	if last.Cause == cluster.CauseInterrupted { // a source that has failed first knows the reason
 		_ = wait.Sleep(ctx, t.scaled(2*explanationWait))
@@ -87,8 +87,8 @@ func (t *target) run(ctx context.Context) error {
 	return err
 }
 
-// describe replaces the error of a full disk with one that names the remedies for a move.
-func (t *target) describe(err error) error {
+// explainFullDisk turns an out-of-space error into one with the size needed and the remedies.
+func (t *target) explainFullDisk(err error) error {
 	if errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: the disk of %s has no room for the move's %d MiB; free some space there, or choose another node",
 			cluster.ErrNoCapacity, t.host.Name(), (t.manifest.bytes()+1<<20-1)>>20)
@@ -256,12 +256,17 @@ func (t *target) fetchImages(ctx context.Context) error {
 			continue
 		}
 		err := cluster.Wrap(t.attempt.arrival.Fetch(ctx, i.Start.Instance), "%s cannot fetch the image of instance %s", t.host.Name(), i.Start.Name)
-		if err != nil && (i.Running || ctx.Err() != nil) {
+		switch {
+		case err == nil:
+			if err := t.checkImage(ctx, i.Start); err != nil {
+				return err
+			}
+		case ctx.Err() != nil, i.Running && cluster.CauseOf(err) == cluster.CauseInterrupted:
 			return err
-		} else if err != nil {
+		case i.Running:
+			return cluster.WithCause(err, cluster.CauseNoNode)
+		default:
 			done.Warnings = append(done.Warnings, err.Error())
-		} else if err := t.checkImage(ctx, i.Start); err != nil {
-			return err
 		}
 	}
 	return t.control.Encode(done)
