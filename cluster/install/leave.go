@@ -78,7 +78,10 @@ func (m Machine) leave(ctx context.Context, force bool, save SaveBackup, moving 
 	if exists(m.state(leaving)) && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrPermission)) {
 		err = nil // an interrupted attempt has heard that nothing is in the way
 	}
-	if err != nil {
+	switch {
+	case moving != nil && errors.Is(err, cluster.ErrTimeout): // the moves continue
+		return "", err
+	case err != nil:
 		return "", overridable(err)
 	}
 	return backup, m.dismantle(ctx, settings, !last && m.Joined(), force)
@@ -99,7 +102,7 @@ func overridable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w; use --force to leave anyway", err)
+	return fmt.Errorf("%w; use --force to leave anyway, which deletes the data on this machine", err)
 }
 
 // removeLeftovers cleans a machine without a cluster file. An interrupted Leave may have removed
