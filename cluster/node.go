@@ -56,6 +56,8 @@ type Node struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 	// an operator wants it empty: its instances move away, and nothing new comes
 	Evacuated bool `json:"evacuated,omitempty"`
+	// it disconnected while it was evacuated, as for a repair, and was not declared lost since
+	ExpectedBack bool `json:"expected_back,omitempty"`
 	// the evacuation also moves instances with local data, which they lose
 	DiscardData bool `json:"discard_data,omitempty"`
 	// the evacuation moves local data to other nodes, with MoveOptions
@@ -82,6 +84,9 @@ type Node struct {
 	Unrestored []string `json:"-"`
 	Restores   []string `json:"-"` // likewise: the ids of the restores of the node's data
 }
+
+// Lost reports whether an operator has declared the node lost, and it has not connected since.
+func (n Node) Lost() bool { return n.State == NodeMissing && n.Evacuated && !n.ExpectedBack }
 
 // Reaches says whether the node's instances reach a storage.
 func (n Node) Reaches(s Storage) bool { return s != StorageCeph || slices.Contains(n.Storages, s) }

@@ -83,12 +83,14 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 			}
 		}
 		already := n.Evacuated && !n.Leaving && (n.DiscardData || !how.DiscardData) && (n.WithData || !how.WithData)
-		n.Evacuated, n.Leaving, n.DiscardData = true, false, n.DiscardData || how.DiscardData
+		n.Evacuated, n.ExpectedBack, n.Leaving, n.DiscardData = true, false, false, n.DiscardData || how.DiscardData
 		if how.WithData {
 			evacuation.Request(n, how.Options)
-			err = state.Nodes.Put(tx, *n) // also if no event is due
 		} else if n.WithData && (lost || how.DiscardData) {
-			err = errors.Join(evacuation.End(tx, n), state.Nodes.Put(tx, *n))
+			err = evacuation.End(tx, n)
+		}
+		if !already || lost || how.WithData { // also if no event is due; staying reads the row
+			err = errors.Join(err, state.Nodes.Put(tx, *n))
 		}
 		switch {
 		case err != nil:
@@ -103,10 +105,6 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 			event = nodeEvent(*n, cluster.Warning, "NodeEvacuated", "is being evacuated, and the local data of its instances is discarded.")
 		} else if n.WithData {
 			event = nodeEvent(*n, cluster.Info, "NodeEvacuated", "is being evacuated with its data.")
-		}
-		// staying reads the node's row
-		if err := state.Nodes.Put(tx, *n); err != nil {
-			return event, err
 		}
 		if stay, _ := c.staying(tx, *n); cluster.StayingInstances(stay) > 0 {
 			event.Message += fmt.Sprintf(" %d of its instances cannot move and stay on it.", cluster.StayingInstances(stay))
@@ -134,7 +132,7 @@ func restoreNode(tx store.Tx, n *cluster.Node) (cluster.Event, error) {
 	if !n.Evacuated {
 		return cluster.Event{}, nil
 	}
-	n.Evacuated, n.Leaving, n.DiscardData = false, false, false
+	n.Evacuated, n.ExpectedBack, n.Leaving, n.DiscardData = false, false, false, false
 	return nodeEvent(*n, cluster.Info, "NodeRestored", "takes instances again."), evacuation.End(tx, n)
 }
 

@@ -200,6 +200,32 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	})
 }
 
+// An evacuated node may be powered off for its repair. Only --lost gives up its data.
+func TestEvacuatedNodeIsLostOnlyOnRequest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		v := w.unattachedVolume()
+		w.keep(v.Node, v.ID)
+		w.untilNode(w.fake.addNode(2), cluster.NodeReady)
+		expect := func(when string, lost bool) {
+			w.untilNode(v.Node, cluster.NodeMissing)
+			w.restart()
+			time.Sleep(time.Hour)
+			if got := state.NodeGone(w.c.store.Latest(), v.Node); got != lost {
+				t.Errorf("%s, the node is lost: %t", when, got)
+			}
+		}
+		w.evacuate(v.Node, false)
+		w.fake.disconnect(v.Node)
+		expect("after it was powered off", false)
+		w.evacuate(v.Node, true)
+		expect("after --lost", true)
+		w.fake.reconnect(v.Node)
+		w.untilNode(v.Node, cluster.NodeMaintenance)
+		w.fake.disconnect(v.Node)
+		expect("after it has returned and left again", false)
+	})
+}
+
 // TestNodeThatComesBackKeepsWhatItStillHas: nobody would tell it to delete what is taken from it
 // after it has said what it has.
 func TestNodeThatComesBackKeepsWhatItStillHas(t *testing.T) {

@@ -205,7 +205,7 @@ func (all inventory) locate(s cluster.Subject) (c candidate, found bool) {
 	}
 	switch node := all.nodes[at]; {
 	case node.State == cluster.NodeMissing:
-		return blocked(!node.Evacuated, "node "+state.NodeName(node)+" is not connected")
+		return blocked(!node.Lost(), "node "+state.NodeName(node)+" is not connected")
 	case !slices.Contains(node.Features, cluster.FeatureBackups):
 		return blocked(false, "node "+state.NodeName(node)+" is not able to make backups; upgrade it, and install restic and runc on it")
 	}

@@ -100,7 +100,7 @@ func (c *Calls) attempt(ctx context.Context, call Call, note func(Status)) (task
 	}
 	node, err := state.Nodes.Get(c.env.Store.Latest(), call.Node)
 	switch node.ID = call.Node; {
-	case err != nil || node.State == cluster.NodeMissing && node.Evacuated:
+	case err != nil || node.Lost():
 		return task.Result{}, fmt.Errorf("%w: node %s %w", cluster.ErrConflict, state.NodeName(node), ErrNodeLost)
 	case node.State == cluster.NodeMissing:
 		return task.Result{}, task.Interrupted(fmt.Errorf("node %s is not connected", state.NodeName(node)))
@@ -141,7 +141,7 @@ func (c *Calls) acquire(ctx context.Context, call Call) (release func(), err err
 func (c *Calls) awaitNode(ctx context.Context, id string, pause time.Duration) {
 	presence := func() [3]bool {
 		n, err := state.Nodes.Get(c.env.Store.Latest(), id)
-		return [3]bool{err == nil, n.State == cluster.NodeMissing, n.Evacuated}
+		return [3]bool{err == nil, n.State == cluster.NodeMissing, n.Lost()}
 	}
 	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()

@@ -78,7 +78,7 @@ func (m *Manager) invite(ctx context.Context, e entry, order *api.TaskOrder) err
 	case expired(e.Controller, time.Now(), m.scaled(promotionWindow)):
 		order.Wait = "the promotion has expired; repeat `ciao promote node`"
 		return nil
-	case e.deleted(), !e.connected() && e.machine.Evacuated:
+	case e.deleted(), e.machine.Lost():
 		order.Wait = "the node is marked as lost; restore it, and repeat `ciao promote node`"
 		return nil
 	case m.Raft == nil:

@@ -194,9 +194,8 @@ func lose(tx store.Tx, m *cluster.Move, node string) error {
 		blame(m, failure)
 		return end(tx, m)
 	case m.Phase == cluster.MoveCommitted && node == m.From: // the target has a whole copy
-		m.Cause = causeSourceLost
 		return nil
-	case m.Phase == cluster.MoveCommitted && !sourceLost(tx, *m):
+	case m.Phase == cluster.MoveCommitted && !state.NodeGone(tx, m.From):
 		return rollBack(tx, m, failure)
 	case m.Phase == cluster.MoveCommitted:
 		m.Phase, m.Attempt = cluster.MoveFailed, ""
@@ -210,14 +209,4 @@ func lose(tx store.Tx, m *cluster.Move, node string) error {
 	}
 	m.Phase = cluster.MoveUndoing
 	return stopDeparture(tx, *m)
-}
-
-// causeSourceLost records in a committed move that an operator has declared its source lost. The
-// node's row cannot tell: a node that disconnects during its evacuation looks the same.
-const causeSourceLost cluster.Cause = "source-lost"
-
-// sourceLost reports whether a committed move's source was deleted, or was declared lost and has
-// not returned.
-func sourceLost(r store.Reader, m cluster.Move) bool {
-	return !state.Nodes.Has(r, m.From) || m.Cause == causeSourceLost && !connected(r, m.From)
 }

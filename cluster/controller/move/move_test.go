@@ -174,9 +174,10 @@ func TestRollbackNeedsASourceThatIsNotLost(t *testing.T) {
 		require.NoError(t, err)
 		f.commit(m)
 		for n := 1; n <= 2; n++ {
-			f.node(n, func(n *cluster.Node) { n.State, n.Evacuated = cluster.NodeMissing, true })
+			f.node(n, func(n *cluster.Node) { n.State, n.Evacuated, n.ExpectedBack = cluster.NodeMissing, true, true })
 		}
 		if declared {
+			f.node(1, func(n *cluster.Node) { n.State, n.Evacuated = cluster.NodeMissing, true })
 			require.NoError(t, RollBackLost(t.Context(), f.db, m.From))
 		}
 		require.NoError(t, RollBackLost(t.Context(), f.db, m.To))
@@ -253,7 +254,7 @@ func TestResizeOfALiveVMStillWaitsForItsNextStart(t *testing.T) {
 	view := newFixture(t).db.Latest()
 	starts := func(when string, i cluster.Instance, want int64) {
 		if got := command.Start(view, i, "").Spec.Requirements.MemoryMiB; got != want {
-			t.Errorf("%s, its start has %d MiB, want %d", when, got, want)
+			t.Errorf("%s, the start command has %d MiB of memory, want %d", when, got, want)
 		}
 	}
 	restarted := i

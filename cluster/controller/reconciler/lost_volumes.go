@@ -7,8 +7,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// lostForGood reports whether an operator has evacuated a missing node, or deleted it.
-func lostForGood(view store.Reader, node string) bool {
+// outOfService reports whether a node is deleted, or evacuated and disconnected. The deletion of a
+// volume does not wait for such a node.
+func outOfService(view store.Reader, node string) bool {
 	n, err := state.Nodes.Get(view, node)
 	return err != nil || n.Evacuated && n.State == cluster.NodeMissing
 }

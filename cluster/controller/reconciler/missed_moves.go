@@ -104,7 +104,7 @@ func (q *inquiry) weigh(id, node string, version uint64, restoring bool) belief 
 		return believed
 	case d != nil && d.node == node && d.version == version && d.claim != undecided:
 		return d.claim
-	case lostForGood(q.tx, node), restored && !silent.IsZero() && time.Since(silent) >= q.r.timing.NodeGrace:
+	case state.NodeGone(q.tx, node), restored && !silent.IsZero() && time.Since(silent) >= q.r.timing.NodeGrace:
 		return believed
 	case d == nil || d.node != node || d.version != version:
 		q.asked[id] = &lookup{node: node, version: version, claim: undecided}
@@ -247,7 +247,7 @@ func (r *Reconciler) awaitsNodes(view store.Reader, i cluster.Instance) bool {
 		return false
 	}
 	for n := range state.Nodes.All(view) {
-		if slices.Contains(n.Features, cluster.FeatureMoves) && !r.compared[n.ID] && !lostForGood(view, n.ID) {
+		if slices.Contains(n.Features, cluster.FeatureMoves) && !r.compared[n.ID] && !state.NodeGone(view, n.ID) {
 			return true
 		}
 	}

@@ -150,9 +150,16 @@ func (r *Reconciler) expireNode(node string) {
 	}
 	known.missing = true
 	r.editNode(node, func(n *cluster.Node) (cluster.Event, bool) {
-		n.State, n.Reason, n.Impaired = cluster.NodeMissing, "", false
+		markMissing(n)
 		return cluster.Event{Reason: "NodeMissing", Message: "Node " + state.NodeName(*n) + " has been unreachable for the grace period; its instances are missing."}, true
 	})
+}
+
+func markMissing(n *cluster.Node) {
+	if n.State != cluster.NodeMissing {
+		n.ExpectedBack = n.Evacuated
+	}
+	n.State, n.Reason, n.Impaired = cluster.NodeMissing, "", false
 }
 
 // observeNode follows a node's row.
@@ -219,7 +226,7 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 	r.editNode(id, func(n *cluster.Node) (event cluster.Event, ok bool) {
 		before := *n
 		if n.State == cluster.NodeMissing {
-			n.State = cluster.NodeReady
+			n.State, n.ExpectedBack = cluster.NodeReady, false
 		}
 		if said == "" { // it has not reported yet
 			n.Roles = status.Roles
@@ -264,7 +271,7 @@ func (r *Reconciler) nodeLeft(id string) {
 		if n.State == cluster.NodeMissing {
 			return cluster.Event{}, false
 		}
-		n.State, n.Reason, n.Impaired = cluster.NodeMissing, "", false
+		markMissing(n)
 		return cluster.Event{Reason: "NodeDisconnected", Message: "Node " + state.NodeName(*n) + " has disconnected."}, true
 	})
 }

@@ -84,7 +84,7 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 			r.deadlines.set(subject{ofVolume, id}, now.Add(r.timing.PlaceAgain))
 			continue
 		}
-		if v.State == cluster.VolumeDeleting && (r.keep.inCeph(v) || !v.Shared() && (v.Node == "" || lostForGood(view, v.Node))) {
+		if v.State == cluster.VolumeDeleting && (r.keep.inCeph(v) || !v.Shared() && (v.Node == "" || outOfService(view, v.Node))) {
 			r.removeVolume(id)
 			continue
 		}

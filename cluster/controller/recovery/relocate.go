@@ -134,8 +134,8 @@ func (l *loss) loseNode(ctx context.Context, n cluster.Node, site Site) error {
 	one := *l
 	one.node = n.ID
 	// Data that an operator had given up before the backup stays lost.
-	one.restore = !n.Evacuated || n.State != cluster.NodeMissing || len(state.LocalData(l.db.Latest(), n.ID)) > 0
-	n.State, n.Evacuated, n.Leaving, n.Impaired = cluster.NodeMissing, true, false, false
+	one.restore = !n.Lost() || len(state.LocalData(l.db.Latest(), n.ID)) > 0
+	n.State, n.Evacuated, n.ExpectedBack, n.Leaving, n.Impaired = cluster.NodeMissing, true, false, false, false
 	n.Reason = "it was lost before the cluster was restored"
 	err := l.update(ctx, nil, func(s *step) error { return errors.Join(state.Nodes.Put(s.tx, n), s.loseProxy(n.ID)) })
 	if err == nil {

@@ -110,12 +110,7 @@ func homeOf(r store.Reader, i cluster.Instance) string {
 		nodes = append(nodes, own.Node)
 	}
 	nodes = append(nodes, i.Spec.Requirements.Node, request.Beside)
-	return cmp.Or(slices.DeleteFunc(nodes, func(id string) bool { return isLost(r, id) })...)
-}
-
-func isLost(r store.Reader, node string) bool {
-	n, err := state.Nodes.Get(r, node)
-	return err != nil || n.Evacuated && n.State == cluster.NodeMissing
+	return cmp.Or(slices.DeleteFunc(nodes, func(id string) bool { return state.NodeGone(r, id) })...)
 }
 
 func (s *situation) noNode() string {

@@ -20,9 +20,15 @@ func ShortHost(name string) string {
 // NodeName is the name of a node in messages.
 func NodeName(n cluster.Node) string { return cmp.Or(n.Hostname, n.ID) }
 
-// MostNodesMissing reports whether more than half of the nodes are missing, not counting those that
-// an operator has marked as lost. The controller is then probably the one that is cut off, so
-// nothing is replaced automatically.
+// NodeGone reports whether a node was deleted or declared lost, so that nothing should wait for it.
+func NodeGone(r store.Reader, id string) bool {
+	n, err := Nodes.Get(r, id)
+	return err != nil || n.Lost()
+}
+
+// MostNodesMissing reports whether more than half of the nodes are missing, not counting evacuated
+// ones. The controller is then probably the one that is cut off, so nothing is replaced
+// automatically.
 func MostNodesMissing(r store.Reader) bool {
 	return Nodes.Tally(r, byPresence.Name, "missing").Rows > Nodes.Tally(r, byPresence.Name, "present").Rows
 }

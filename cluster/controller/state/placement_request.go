@@ -61,10 +61,7 @@ func dataNode(r store.Reader, i cluster.Instance) string {
 		nodes = append(nodes, v.Node)
 	}
 	for _, id := range nodes {
-		if id == "" {
-			continue
-		}
-		if n, err := Nodes.Get(r, id); err == nil && !(n.Evacuated && n.State == cluster.NodeMissing) {
+		if id != "" && !NodeGone(r, id) {
 			return id
 		}
 	}

@@ -248,7 +248,7 @@ func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Rest
 	}
 	if slices.ContainsFunc(r.Parts, c.local) {
 		r.Node = c.Node
-		if n, err := state.Nodes.Get(tx, c.Node); err != nil || n.State == cluster.NodeMissing && n.Evacuated {
+		if state.NodeGone(tx, c.Node) {
 			return r, state.Conflictf("%s is on a node that is lost", c.Title)
 		}
 	}

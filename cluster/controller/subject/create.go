@@ -285,7 +285,7 @@ func (b *builder) adapt() error {
 	needs := &b.spec.Requirements
 	pinned, possible := needs.Node != "" || needs.Hostname != "", false
 	for n := range state.Nodes.All(b.tx) {
-		possible = possible || isRequired(n, *needs) && (b.Node == "" || b.Node == n.ID) && !(n.State == cluster.NodeMissing && n.Evacuated)
+		possible = possible || isRequired(n, *needs) && (b.Node == "" || b.Node == n.ID) && !n.Lost()
 	}
 	if pinned && !possible {
 		b.warn("the node that the original required is gone or lacks the data, so the instance runs on another")
