@@ -35,6 +35,7 @@ const nodePoll = 100 * time.Millisecond
 // AwaitEmpty waits until a node has only the instances that must stay, and no CNCIs. If its
 // evacuation moves data, it also waits for that. It calls progress with each earlier state.
 func (c *Client) AwaitEmpty(ctx context.Context, id string, progress func(api.Node)) (api.Node, error) {
+	var waiting string
 	for withData := false; ; {
 		node, err := c.Node(ctx, id)
 		// a controller that restarts is waited for
@@ -49,8 +50,12 @@ func (c *Client) AwaitEmpty(ctx context.Context, id string, progress func(api.No
 		}
 		if err == nil {
 			progress(node)
+			waiting = node.Remaining.Waiting
 		}
 		if wait.Sleep(ctx, nodePoll) != nil {
+			if waiting != "" {
+				return api.Node{}, fmt.Errorf("%w: node %s is not empty yet, and waits for %s", cluster.ErrTimeout, id, waiting)
+			}
 			return api.Node{}, fmt.Errorf("%w: node %s is not empty yet; see `ciao list events`", cluster.ErrTimeout, id)
 		}
 	}

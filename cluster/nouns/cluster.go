@@ -153,6 +153,8 @@ func Emptying(node api.Node) string {
 			strings.Join(left.Moving, ", "), min(100, 100*left.Done/left.Total), Size(left.Total), left.Items, node.Hostname)
 	case len(left.Moving) > 0:
 		return fmt.Sprintf("moving %s; %d left on %s", strings.Join(left.Moving, ", "), left.Items, node.Hostname)
+	case left.Waiting != "":
+		return fmt.Sprintf("%d left on %s; waiting for %s", left.Items, node.Hostname, left.Waiting)
 	case left.Items > 0:
 		return fmt.Sprintf("waiting for the next move; %d left on %s", left.Items, node.Hostname)
 	case node.Instances == 1:

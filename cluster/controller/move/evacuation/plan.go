@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -108,6 +109,8 @@ func plan(s situation) (d decision) {
 			continue
 		case c.refusal == nil && c.turn.Obstacle == "" && c.stage <= current && !s.awaitsOriginal(c) && s.ready:
 			d.begin, current = append(d.begin, c), c.stage
+		case d.remaining.Waiting == "" && (c.refusal != nil || c.turn.Obstacle != ""):
+			d.remaining.Waiting = c.name() + ": " + cmp.Or(c.turn.Obstacle, c.refusalReason())
 		}
 		d.remaining.Items += len(c.ids)
 	}
@@ -136,6 +139,14 @@ func (s situation) awaitsOriginal(snapshot cargo) bool {
 
 func (c cargo) name() string { return cmp.Or(c.members[0].Noun, "instance") + " " + c.members[0].Name }
 
+// refusalReason is the text of the refusal, if any, without its class.
+func (c cargo) refusalReason() string {
+	if c.refusal == nil {
+		return ""
+	}
+	return strings.TrimPrefix(c.refusal.Error(), cluster.ErrConflict.Error()+": ")
+}
+
 // obstacle says why an item stays; the reason is empty if it moves or only waits. until is when
 // that changes by itself. stays has the names of the earlier items that stay, by id.
 func (c cargo) obstacle(now time.Time, stays map[string]string) (reason string, cause cluster.Cause, until time.Time) {
@@ -151,7 +162,7 @@ func (c cargo) obstacle(now time.Time, stays map[string]string) (reason string, 
 	case c.refusal != nil && now.Before(settled):
 		return "", "", settled
 	case c.refusal != nil:
-		return c.refusal.Error(), cluster.CauseUnmovable, time.Time{}
+		return c.refusalReason(), cluster.CauseUnmovable, time.Time{}
 	case !c.turn.Overdue.IsZero() && !now.Before(c.turn.Overdue):
 		return c.turn.Obstacle, cluster.CauseUnmovable, time.Time{}
 	}

@@ -1,7 +1,6 @@
 package evacuation
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -55,6 +54,9 @@ func describe(d decision) string {
 	for _, stay := range d.staying {
 		words = append(words, fmt.Sprintf("%s stays %s", stay.Name, stay.Cause))
 	}
+	if d.remaining.Waiting != "" {
+		words = append(words, "wait for "+d.remaining.Waiting)
+	}
 	if !d.due.IsZero() {
 		words = append(words, "due in "+d.due.Sub(noon).String())
 	}
@@ -62,7 +64,7 @@ func describe(d decision) string {
 }
 
 func TestPlan(t *testing.T) {
-	refused := func(c *cargo) { c.refusal = errors.New("no room") }
+	refused := func(c *cargo) { c.refusal = fmt.Errorf("%w: no room", cluster.ErrConflict) }
 	starting := func(c *cargo) { c.changing = noon.Add(-time.Minute) }
 	stuck := func(c *cargo) { c.changing = noon.Add(-time.Hour) }
 	inCeph := func(c *cargo) { c.restartable = true }
@@ -85,7 +87,7 @@ func TestPlan(t *testing.T) {
 		"the source still has a copy":  {others: []cluster.Move{{Phase: cluster.MoveCommitted}}, want: "1 left"},
 
 		"a refusal holds up nothing else": {cargo: []cargo{db(refused), data}, want: "begin data, db stays unmovable, 1 left"},
-		"a refusal may pass":              {cargo: []cargo{db(refused, starting)}, want: "due in 4m0s, 1 left"},
+		"a refusal may pass":              {cargo: []cargo{db(refused, starting)}, want: "wait for instance db: no room, due in 4m0s, 1 left"},
 		"a refusal has not passed":        {cargo: []cargo{db(refused, stuck)}, want: "db stays unmovable, 0 left"},
 
 		"backoff":             {cargo: []cargo{db(failed(time.Minute))}, want: "db stays unmovable, due in 4m0s, 0 left"},
@@ -98,13 +100,13 @@ func TestPlan(t *testing.T) {
 		"not live, in Ceph":           {cargo: []cargo{db(notLive, inCeph)}, want: "restart db, 1 left"},
 		"interrupted, in Ceph":        {cargo: []cargo{db(failed(0), inCeph)}, want: "db stays unmovable, due in 5m0s, 0 left"},
 
-		"another replica moves":         {cargo: []cargo{db(queued)}, want: "1 left"},
-		"a service holds up no volume":  {cargo: []cargo{db(heldUp(time.Minute)), data}, want: "begin data, due in 1m0s, 2 left"},
+		"another replica moves":         {cargo: []cargo{db(queued)}, want: "wait for instance db: another moves first, 1 left"},
+		"a service holds up no volume":  {cargo: []cargo{db(heldUp(time.Minute)), data}, want: "begin data, wait for instance db: unready, due in 1m0s, 2 left"},
 		"a service is overdue":          {cargo: []cargo{db(heldUp(0))}, want: "db stays unmovable, 0 left"},
 		"the turn is lost":              {cargo: []cargo{db(heldUp(0), moving(cluster.MoveCopying, true))}, want: "withdraw db, 1 left"},
 		"the last pass is not undone":   {cargo: []cargo{db(heldUp(0), moving(cluster.MoveFinishing, true))}, want: "1 left"},
 		"an operator's move is not":     {cargo: []cargo{db(heldUp(0), moving(cluster.MoveCopying, false))}, want: "1 left"},
-		"a snapshot awaits its subject": {cargo: []cargo{db(queued), item(snapshots, "own", of("db")), old}, want: "begin old, 3 left"},
+		"a snapshot awaits its subject": {cargo: []cargo{db(queued), item(snapshots, "own", of("db")), old}, want: "begin old, wait for instance db: another moves first, 3 left"},
 		"a snapshot stays with it":      {cargo: []cargo{db(refused), item(snapshots, "own", of("db"))}, want: "db stays unmovable, own stays unmovable, 0 left"},
 	} {
 		s := situation{ready: !test.unready, cargo: test.cargo, moves: test.others, now: noon}
