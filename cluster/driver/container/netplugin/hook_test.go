@@ -23,8 +23,9 @@ const hookVariable = "CIAO_TEST_HOOK"
 func TestFrozenLauncher(t *testing.T) {
 	require.Root(t)
 	if directory := os.Getenv(hookVariable); directory != "" {
-		_, err := Hook(directory).serve(slog.New(slog.DiscardHandler))
+		stop, err := Hook(directory).serve(slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
+		defer stop() // without a reference, the garbage collector would close the mount
 		fmt.Println("ready")
 		io.Copy(io.Discard, os.Stdin)
 		return
