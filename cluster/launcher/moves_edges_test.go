@@ -3,6 +3,7 @@ package launcher_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,6 +29,9 @@ func (j *journey) isRefused(reason string, cause cluster.Cause) {
 	_, err := j.step(task.MoveBegin) // the refusal may overtake its answer
 	if err == nil {
 		_, err = j.step(task.MoveCopy)
+	}
+	if _, late := j.step(task.MoveCopy); fmt.Sprint(late) != fmt.Sprint(err) {
+		j.Errorf("a step after the refusal gets %v, want %v", late, err)
 	}
 	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), reason) || cluster.CauseOf(err) != cause {
 		j.Fatalf("got %v (%s), want a conflict with %q (%s)", err, cluster.CauseOf(err), reason, cause)

@@ -52,7 +52,17 @@ type Mover struct {
 
 	mu       sync.Mutex
 	attempts map[string]*attempt
+	failures []failure // of the latest sessions, oldest first
 }
+
+// failure is why a session has ended. It answers a step that arrives afterwards.
+type failure struct {
+	attempt string
+	err     error
+}
+
+// maxFailures bounds Mover.failures. The next step normally follows within a second.
+const maxFailures = 32
 
 var _ movehost.Mover = (*Mover)(nil)
 
@@ -114,6 +124,7 @@ func (m *Mover) open(a *attempt, session func(context.Context) error) error {
 		defer m.config.Trash.Spare()() // until a failed copy has been removed
 		if err := session(ctx); err != nil {
 			m.config.Logger.Warn("a move has failed", "attempt", a.ID, "error", err)
+			m.update(func() { m.failures = append(m.failures[max(0, len(m.failures)+1-maxFailures):], failure{a.ID, err}) })
 		}
 		cancel(nil)
 		close(a.ended)
@@ -126,6 +137,18 @@ func (m *Mover) find(id string) *attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.attempts[id]
+}
+
+// noSession returns the error for a step of an attempt that has no session.
+func (m *Mover) noSession(id string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range m.failures {
+		if f.attempt == id {
+			return f.err
+		}
+	}
+	return interrupted("%s has no session of the move; it may have restarted", m.host.Name())
 }
 
 // update changes fields that Mover.mu guards.

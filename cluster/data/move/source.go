@@ -65,17 +65,16 @@ func (m *Mover) begin(ctx context.Context, step task.Move, report task.Report) (
 
 // proceed passes a step to its session. The session ends if ctx does meanwhile.
 func (m *Mover) proceed(ctx context.Context, step task.Move, report task.Report) (task.Result, error) {
-	lost := interrupted("%s has no session of the move; it may have restarted, or lost its connection", m.host.Name())
 	a := m.find(step.Attempt)
 	if a == nil || a.calls == nil {
-		return task.Result{}, lost
+		return task.Result{}, m.noSession(step.Attempt)
 	}
 	defer context.AfterFunc(ctx, func() { a.cancel(context.Cause(ctx)) })()
 	c := &call{step: step.Step, report: report, done: make(chan struct{})}
 	select {
 	case a.calls <- c:
 	case <-a.ended:
-		return task.Result{}, lost
+		return task.Result{}, m.noSession(step.Attempt)
 	}
 	<-c.done
 	return c.result, c.err
@@ -122,7 +121,7 @@ func (s *source) await(ctx context.Context) (*call, error) {
 	case <-time.After(s.scaled(task.MoveIdle)):
 		return nil, interrupted("the controller has not continued the move")
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return nil, s.explain(ctx, ctx.Err())
 	}
 }
 

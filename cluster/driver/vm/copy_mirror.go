@@ -122,7 +122,7 @@ func (c *copier) connectMirrors(ctx context.Context, monitor *qemu.Monitor) erro
 	defer cancel()
 	for i, one := range c.mirrored {
 		if err := monitor.ConnectMirror(limited, nodeOf(one), sockets[i]); err != nil {
-			return fmt.Errorf("open the disks on the target: %w", cmp.Or(context.Cause(limited), err))
+			return cmp.Or(context.Cause(limited), fmt.Errorf("open the disks on the target: %w", err))
 		}
 	}
 	return nil
