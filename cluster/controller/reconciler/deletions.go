@@ -27,40 +27,25 @@ func (keep retention) disposal(kept bool) payload.Disposal {
 	return payload.Disposal{Keep: time.Duration(keep)}
 }
 
-// unasked returns the retention of data on a lost node that has returned. No user asked to delete
-// that data, and it may be newer than its replacement.
-func (keep retention) unasked(is bool) retention {
-	if is {
-		return max(keep, retention(cluster.DefaultKeepDeleted))
+// ofStray returns the retention of a volume that a node should not have. If a lost node returns
+// with it, no user has asked to delete it, and it may be newer than its replacement.
+func (keep retention) ofStray(v cluster.Volume, node string) retention {
+	switch {
+	case !superseded(v, node):
+		return keep
+	case v.Restoring != "":
+		return max(keep, retention(copies.KeepUnreplaced))
+	}
+	return max(keep, retention(cluster.DefaultKeepDeleted))
+}
+
+// ofCopy returns the retention of a node's copy of an instance's own data. A backup does not
+// shorten it, because the instance may have started empty, and been backed up since.
+func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string) retention {
+	if i.Node != node || supersededByRestore(view, i, node) {
+		return max(keep, retention(copies.KeepUnreplaced))
 	}
 	return keep
-}
-
-// ofStray returns the retention of a volume that a node should not have.
-func (keep retention) ofStray(v cluster.Volume, node string) retention {
-	if superseded(v, node) && v.Restoring != "" {
-		return max(keep, retention(copies.KeepUnreplaced))
-	}
-	return keep.unasked(superseded(v, node))
-}
-
-// ofCopy returns the retention of a node's copy of an instance's own data.
-func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string) retention {
-	stopped := i.Node == "" && state.Ended(i.State) // it has not run since its node was lost
-	if i.Node != node && (stopped || !hasOwnBackup(view, i)) || supersededByRestore(view, i, node) {
-		return max(keep, retention(copies.KeepUnreplaced))
-	}
-	return keep.unasked(i.Node != node)
-}
-
-// hasOwnBackup reports whether a ready backup holds own data of an instance.
-func hasOwnBackup(view store.Reader, i cluster.Instance) bool {
-	for b := range state.Backups.By(view, state.ByOriginal, i.ID) {
-		if b.State == cluster.CopyReady && slices.ContainsFunc(b.Parts, func(p cluster.Part) bool { return p.Role != cluster.PartVolume }) {
-			return true
-		}
-	}
-	return false
 }
 
 // supersededByRestore reports whether a node's copy of an instance predates the node's loss, and a

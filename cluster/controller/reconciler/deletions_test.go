@@ -90,29 +90,15 @@ func TestVolumeThatItsNodeHasNotKeptGetsAnEvent(t *testing.T) {
 	}
 }
 
-func TestUnreplacedDataOfAReturnedNodeIsKeptLonger(t *testing.T) {
+// The instance has started empty on another node, so its backup lacks the returned node's data.
+func TestBackupDoesNotShortenTheRetentionOfAReturnedCopy(t *testing.T) {
 	db := openRows(t, memstore.New())
-	for name, c := range map[string]struct {
-		node   string
-		state  cluster.State
-		backup bool
-		want   time.Duration
-	}{
-		"stopped without a backup": {"", cluster.Stopped, false, copies.KeepUnreplaced},
-		"not restored yet":         {"", cluster.Stopped, true, copies.KeepUnreplaced},
-		"started empty":            {"new", cluster.Active, false, copies.KeepUnreplaced},
-		"restored":                 {"new", cluster.Active, true, cluster.DefaultKeepDeleted},
-	} {
-		i := cluster.Instance{ID: uuid.NewString(), Kind: cluster.KindVM, Node: c.node, State: c.state}
-		b := cluster.Backup{ID: uuid.NewString(), State: cluster.CopyFailed, Subject: cluster.Subject{Instance: &i}, Parts: []cluster.Part{{Role: cluster.PartRootDisk}}}
-		if c.backup {
-			b.State = cluster.CopyReady
-		}
-		_, err := db.Update(t.Context(), func(tx store.Tx) error { return errors.Join(state.Instances.Put(tx, i), state.Backups.Put(tx, b)) })
-		require.NoError(t, err)
-		if got := retention(0).ofInstance(db.Latest(), "returned", i.ID).Period(); got != c.want {
-			t.Errorf("%s: kept for %s, want %s", name, got, c.want)
-		}
+	i := cluster.Instance{ID: uuid.NewString(), Kind: cluster.KindVM, Node: "new", State: cluster.Active}
+	b := cluster.Backup{ID: uuid.NewString(), State: cluster.CopyReady, Subject: cluster.Subject{Instance: &i}, Parts: []cluster.Part{{Role: cluster.PartRootDisk}}}
+	_, err := db.Update(t.Context(), func(tx store.Tx) error { return errors.Join(state.Instances.Put(tx, i), state.Backups.Put(tx, b)) })
+	require.NoError(t, err)
+	if got := retention(0).ofInstance(db.Latest(), "returned", i.ID).Period(); got != copies.KeepUnreplaced {
+		t.Errorf("kept for %s, want %s", got, copies.KeepUnreplaced)
 	}
 }
 
