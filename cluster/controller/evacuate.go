@@ -84,6 +84,9 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 		}
 		already := n.Evacuated && !n.Leaving && (n.DiscardData || !how.DiscardData) && (n.WithData || !how.WithData)
 		n.Evacuated, n.ExpectedBack, n.Leaving, n.DiscardData = true, false, false, n.DiscardData || how.DiscardData
+		if lost {
+			n.Reason = "it is marked as lost"
+		}
 		if how.WithData {
 			evacuation.Request(n, how.Options)
 		} else if n.WithData && (lost || how.DiscardData) {
@@ -114,6 +117,7 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 	if err == nil && lost {
 		var report recovery.Report
 		report, err = recovery.Abandon(ctx, c.store, node.ID, how.Restore)
+		node = c.counted(c.store.Latest(), node) // its instances have left
 		node.Unrestored, node.Restores = report.Unrestored, report.Restores
 	}
 	return node, err
@@ -131,6 +135,9 @@ func (c *Controller) RestoreNode(ctx context.Context, ref string, match ...Tag) 
 func restoreNode(tx store.Tx, n *cluster.Node) (cluster.Event, error) {
 	if !n.Evacuated {
 		return cluster.Event{}, nil
+	}
+	if n.Lost() {
+		n.Reason = ""
 	}
 	n.Evacuated, n.ExpectedBack, n.Leaving, n.DiscardData = false, false, false, false
 	return nodeEvent(*n, cluster.Info, "NodeRestored", "takes instances again."), evacuation.End(tx, n)

@@ -205,6 +205,7 @@ func TestEvacuatedNodeIsLostOnlyOnRequest(t *testing.T) {
 	inWorld(t, func(w *world) {
 		v := w.unattachedVolume()
 		w.keep(v.Node, v.ID)
+		w.keepDisks(cluster.StorageLocal)
 		w.untilNode(w.fake.addNode(2), cluster.NodeReady)
 		expect := func(when string, lost bool) {
 			w.untilNode(v.Node, cluster.NodeMissing)
@@ -216,8 +217,11 @@ func TestEvacuatedNodeIsLostOnlyOnRequest(t *testing.T) {
 		}
 		w.evacuate(v.Node, false)
 		w.fake.disconnect(v.Node)
+		w.fake.with(func() { clear(w.fake.nodes[v.Node].instances) })
 		expect("after it was powered off", false)
-		w.evacuate(v.Node, true)
+		if n, err := w.c.EvacuateNode(w.ctx, v.Node, true); err != nil || n.Reason == "" || n.Instances > 0 || len(n.Staying) > 0 {
+			t.Errorf("--lost returns %+v, %v", n, err)
+		}
 		expect("after --lost", true)
 		w.fake.reconnect(v.Node)
 		w.untilNode(v.Node, cluster.NodeMaintenance)

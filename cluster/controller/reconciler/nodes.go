@@ -157,9 +157,8 @@ func (r *Reconciler) expireNode(node string) {
 
 func markMissing(n *cluster.Node) {
 	if n.State != cluster.NodeMissing {
-		n.ExpectedBack = n.Evacuated
+		n.State, n.Reason, n.Impaired, n.ExpectedBack = cluster.NodeMissing, "", false, n.Evacuated
 	}
-	n.State, n.Reason, n.Impaired = cluster.NodeMissing, "", false
 }
 
 // observeNode follows a node's row.
@@ -226,7 +225,7 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 	r.editNode(id, func(n *cluster.Node) (event cluster.Event, ok bool) {
 		before := *n
 		if n.State == cluster.NodeMissing {
-			n.State, n.ExpectedBack = cluster.NodeReady, false
+			n.State, n.Reason, n.ExpectedBack = cluster.NodeReady, "", false
 		}
 		if said == "" { // it has not reported yet
 			n.Roles = status.Roles
