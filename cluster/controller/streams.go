@@ -56,6 +56,8 @@ func (c *Controller) OpenLogs(ctx context.Context, scope, ref string, request Lo
 	switch {
 	case request.Whole && (request.Timed() || request.Lines >= 0):
 		return nil, fmt.Errorf("%w: whole cannot be combined with tail, since or timestamps", cluster.ErrInvalid)
+	case instance.Node == "" && instance.State == cluster.Exited:
+		return nil, fmt.Errorf("%w: the log of instance %s was deleted when its node was evacuated or lost", cluster.ErrConflict, instance.Name)
 	case instance.Node == "" || instance.State == cluster.Pending || instance.State == cluster.Scheduled:
 		return nil, fmt.Errorf("%w: instance %s is %s and has printed nothing yet; read its log when it is active", cluster.ErrConflict, instance.Name, instance.State)
 	case instance.State == cluster.Missing:
