@@ -107,7 +107,7 @@ type Stay struct {
 type Remaining struct {
 	Items   int      `json:"items" doc:"instances, volumes and snapshots that are moving or wait for their turn, without those that stay"`
 	Moving  []string `json:"moving,omitempty" doc:"names of the unfinished moves"`
-	Waiting string   `json:"waiting,omitempty" doc:"why the first of the other items cannot move yet"`
+	Waiting string   `json:"waiting,omitempty" doc:"the first item that cannot move yet, and why"`
 	Done    int64    `json:"done,omitempty" doc:"bytes that those moves have copied"`
 	Total   int64    `json:"total,omitempty" doc:"bytes that they must copy; 0 if unknown"`
 }

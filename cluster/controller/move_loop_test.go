@@ -337,6 +337,17 @@ func TestMoveAvoidsATargetWithAnotherImage(t *testing.T) {
 	})
 }
 
+func TestMoveReplacesAChosenTargetThatDies(t *testing.T) {
+	inHaul(t, 0, func(h haul) {
+		first := h.reach(h.begin("a"), cluster.MoveCopying)
+		h.fake.disconnect(first.To)
+		if m := h.reach(first, cluster.MoveDone); m.To == first.To {
+			t.Errorf("the move is %+v", m)
+		}
+		h.fake.reconnect(first.To)
+	})
+}
+
 func TestMoveGivesUpAfterThreeInterruptions(t *testing.T) {
 	inHaul(t, 0, func(h haul) {
 		h.onStep(func(_ string, step task.Move) error {

@@ -42,10 +42,13 @@ var Nodes = Noun[api.Node]{
 
 func nodeReason(n api.Node) string {
 	reason := reasonOr(n.Reason, n.Attention)
-	if reason == "" && n.Remaining.Items > 0 {
+	switch {
+	case n.Remaining.Items == 0:
+		return reason
+	case reason == "":
 		return "evacuating: " + Emptying(n)
 	}
-	return reason
+	return "evacuating: " + Emptying(n) + "; " + reason
 }
 
 // allocated formats an amount and its limit, and the physical capacity if that differs.

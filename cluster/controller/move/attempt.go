@@ -55,7 +55,7 @@ func (w worker) attempt(ctx context.Context, m cluster.Move) error {
 func (w worker) awaitTurn(ctx context.Context, m cluster.Move) error {
 	since := map[string]time.Time{} // by reason
 	for ctx.Err() == nil {
-		o := obstacleOf(w.Store.Latest(), m)
+		o := w.obstacleOf(w.Store.Latest(), m)
 		if o.reason == "" {
 			return nil
 		}
@@ -72,21 +72,24 @@ func (w worker) awaitTurn(ctx context.Context, m cluster.Move) error {
 			return err
 		}
 		waiting, cancel := context.WithDeadline(ctx, deadline)
-		w.await(waiting, lookEvery, func(r store.Reader) bool { return obstacleOf(r, m) != o })
+		w.await(waiting, lookEvery, func(r store.Reader) bool { return w.obstacleOf(r, m) != o })
 		cancel()
 	}
 	return ctx.Err()
 }
 
 // obstacleOf returns what a pending move waits for. A refusal is no obstacle: open records it.
-func obstacleOf(r store.Reader, m cluster.Move) obstacle {
+func (w worker) obstacleOf(r store.Reader, m cluster.Move) obstacle {
 	c, err := gather(r, m.Subject, m.ID)
 	if _, overtaken := current(r, m); err != nil || overtaken != nil || stranded(r, m) {
 		return obstacle{}
 	}
 	for _, node := range []string{m.From, m.To} {
-		// A chosen target is replaced, unless it may only be restarting after an attempt.
-		if !connected(r, node) && state.Nodes.Has(r, node) && (node == m.From || !m.Chosen || m.Attempts > len(m.Refused)) {
+		if connected(r, node) || !state.Nodes.Has(r, node) {
+			continue
+		}
+		// A chosen target is replaced. The only one is awaited, if an attempt has used it.
+		if node == m.From || !m.Chosen || m.Attempts > len(m.Refused) && !w.hasAlternative(r, m) {
 			return waitingFor(waitForNode, "node %s to reconnect", nodeName(r, node))
 		}
 	}
@@ -104,7 +107,7 @@ type session struct {
 // open gives a move its attempt, or ends it if it has become impossible. It does neither if an
 // obstacle has just appeared.
 func (s *session) open(tx store.Tx, m *cluster.Move) (err error) {
-	if obstacleOf(tx, *m).reason != "" {
+	if s.obstacleOf(tx, *m).reason != "" {
 		return nil
 	}
 	s.cargo, err = gather(tx, m.Subject, m.ID)

@@ -225,7 +225,7 @@ func TestRefusals(t *testing.T) {
 		{other(func(r *cluster.Requirements) { r.MemoryMiB = 600 }), "and 400 MiB are free", true},
 		{other(func(r *cluster.Requirements) { r.Spread = "apart" }), "with another instance of its group", true},
 		{needs(func(r *cluster.Requirements) { r.Labels = map[string]string{"gpu": "yes"} }), "without the wanted labels", false},
-		{needs(func(r *cluster.Requirements) { r.Node = id("n1") }), "instance db requires node n1; to move it, remove", false},
+		{needs(func(r *cluster.Requirements) { r.Node = id("n1") }), "instance db requires node n1; to move it, stop it, take a snapshot", false},
 		{func(f fixture) { f.instance("db", func(i *cluster.Instance) { i.Spec.OnExit = cluster.RunOnce }) }, "runs only once", false},
 		{func(f fixture) { _, _ = f.begin(Request{Volume: id("data")}) }, "already part of move", false},
 		{func(f fixture) {

@@ -95,8 +95,10 @@ func (t *targets) checkPins(m cluster.Move) error {
 			name = "instance " + name
 		}
 		if needs.Node == m.From || needs.Hostname != "" && strings.EqualFold(needs.Hostname, t.source.Hostname) {
-			remedy := "remove node and hostname from the requirements of its workload"
-			if t.source.Evacuated { // an update cannot replace it there
+			remedy := "remove node and hostname from the requirements of its service or job"
+			if i.ID != "" && i.Service == "" && i.Job == "" { // its workload cannot change
+				remedy = "stop it, take a snapshot, move that with `ciao move --snapshot`, and use `ciao create instance --from`"
+			} else if t.source.Evacuated { // an update cannot replace it there
 				remedy = "run `ciao restore " + state.NodeName(t.source) + "`, " + remedy + ", and evacuate again"
 			}
 			return state.Conflictf("%s requires node %s; to move it, %s", name, state.NodeName(t.source), remedy)

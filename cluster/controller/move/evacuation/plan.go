@@ -93,6 +93,9 @@ func plan(s situation) (d decision) {
 		switch {
 		case c.move != nil:
 			counted[c.move.ID], current = true, min(current, c.stage)
+			if c.move.Phase == cluster.MovePending {
+				d.noteWait(c, c.move.Reason)
+			}
 			if early := c.move.Phase == cluster.MovePending || c.move.Phase == cluster.MoveCopying; early && c.turn.Obstacle != "" && ours(*c.move) {
 				d.withdraw = append(d.withdraw, c.move.ID)
 			}
@@ -109,8 +112,8 @@ func plan(s situation) (d decision) {
 			continue
 		case c.refusal == nil && c.turn.Obstacle == "" && c.stage <= current && !s.awaitsOriginal(c) && s.ready:
 			d.begin, current = append(d.begin, c), c.stage
-		case d.remaining.Waiting == "" && (c.refusal != nil || c.turn.Obstacle != ""):
-			d.remaining.Waiting = c.name() + ": " + cmp.Or(c.turn.Obstacle, c.refusalReason())
+		default:
+			d.noteWait(c, cmp.Or(c.turn.Obstacle, c.refusalReason()))
 		}
 		d.remaining.Items += len(c.ids)
 	}
@@ -123,6 +126,13 @@ func plan(s situation) (d decision) {
 		d.remaining.Total += m.Progress.Total
 	}
 	return d
+}
+
+// noteWait records why an item waits, if it is the first that has a reason.
+func (d *decision) noteWait(c cargo, reason string) {
+	if d.remaining.Waiting == "" && reason != "" {
+		d.remaining.Waiting = c.name() + ": " + reason
+	}
 }
 
 // ours reports whether the evacuation has begun a move, and may still withdraw it.
