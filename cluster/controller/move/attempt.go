@@ -88,7 +88,7 @@ func (w worker) obstacleOf(r store.Reader, m cluster.Move) obstacle {
 		if connected(r, node) || !state.Nodes.Has(r, node) {
 			continue
 		}
-		// A chosen target is replaced. The only one is awaited, if an attempt has used it.
+		// Without --to, wait for the target only if an attempt has used it and no other node fits.
 		if node == m.From || !m.Chosen || m.Attempts > len(m.Refused) && !w.hasAlternative(r, m) {
 			return waitingFor(waitForNode, "node %s to reconnect", nodeName(r, node))
 		}

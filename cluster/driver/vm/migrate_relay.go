@@ -16,8 +16,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
-// With the default sizes, QEMU and the relay mostly wait for each other. What the buffers hold when
-// the guest pauses adds to its pause.
+// Buffer sizes between QEMU and the relay. The defaults are too small, and limit the throughput.
+// Larger ones would lengthen the guest's pause, because buffered data must be sent during it.
 const (
 	relayBuffer = 1 << 20
 	sendBuffer  = 2 << 20
