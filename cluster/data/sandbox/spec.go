@@ -78,7 +78,7 @@ func (c Command) spec(init, group string) (*specs.Spec, error) {
 			Resources: &specs.LinuxResources{
 				Devices: []specs.LinuxDeviceCgroup{{Allow: false, Access: "rwm"}},
 				Memory:  &specs.LinuxMemory{Limit: &memory, Swap: &memory},
-				Pids:    &specs.LinuxPids{Limit: maxPids},
+				Pids:    &specs.LinuxPids{Limit: new(int64(maxPids))},
 			},
 			Namespaces: []specs.LinuxNamespace{
 				{Type: specs.NetworkNamespace}, // first, for serve

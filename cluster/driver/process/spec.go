@@ -107,7 +107,7 @@ func resources(requirements cluster.Requirements) *specs.LinuxResources {
 		// memory and swap together, so there is no swap
 		Memory: &specs.LinuxMemory{Limit: &memory, Swap: &memory},
 		CPU:    &specs.LinuxCPU{Quota: &quota, Period: &period},
-		Pids:   &specs.LinuxPids{Limit: pids},
+		Pids:   &specs.LinuxPids{Limit: &pids},
 	}
 	if reserved := driver.MemoryReservation(requirements); reserved != 0 {
 		limits.Memory.Reservation = &reserved
