@@ -92,7 +92,7 @@ func (s *Store) attempt(ctx context.Context, url, partial string, started time.T
 		return false, err
 	}
 	writeTag(partial, resp)
-	w := &progressWriter{w: f, p: Progress{Phase: "download", Text: url, Done: have}, report: report, started: started,
+	w := &progressWriter{w: f, p: Progress{Phase: "download", Text: req.URL.Redacted(), Done: have}, report: report, started: started,
 		wrote: func() { watchdog.Reset(stall) }}
 	if resp.ContentLength >= 0 {
 		w.p.Total = have + resp.ContentLength

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -125,7 +126,7 @@ func (s *session) listContexts(run *cli.Context, contexts client.Contexts) error
 			one.Problem = err.Error()
 			tell(run.App.ErrWriter, "warning: %s", one.Problem)
 		} else {
-			one.Controller, one.Role = login.Controller, roleOf(login)
+			one.Controller, one.Role = redact.Text(login.Controller), roleOf(login)
 			one.Tenant, one.TenantName = login.Tenant, login.TenantName
 			one.User, one.Expires = login.Certificate.Subject.CommonName, login.Certificate.NotAfter
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/loginfile"
+	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -139,7 +140,7 @@ func tellOfLogin(w io.Writer, name string, login client.Login, existed bool) {
 	if existed {
 		verb = "replaced"
 	}
-	tell(w, "Logged in to %s as %s (%s) until %s.", login.Controller, login.Certificate.Subject.CommonName,
+	tell(w, "Logged in to %s as %s (%s) until %s.", redact.Text(login.Controller), login.Certificate.Subject.CommonName,
 		strings.Join(who, separator), login.Certificate.NotAfter.Local().Format(time.DateOnly))
 	tell(w, "Context %q was %s and is now the current one.", name, verb)
 }

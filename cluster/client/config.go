@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/redact"
 )
 
 // Environment variables that select a cluster.
@@ -75,9 +76,20 @@ func (c Config) certificateVariable() string {
 	return EnvClientCert
 }
 
-// complete reports settings that are missing.
+// complete reports settings that are missing, or that contain a credential by mistake.
 func (c Config) complete() error {
+	const needsPath = "%s must be a path, but it contains a private key or a token; save %s in a file, and give the file's name"
 	switch {
+	case c.APIKey == "" && !c.Anonymous && redact.HasKey(c.Certificate):
+		variable := EnvClientCert
+		if c.Operator { // Lookup may have taken either
+			variable = EnvAdminCert + " or " + variable
+		}
+		return failed(cluster.ErrInvalid, needsPath, variable, "the certificate and its key")
+	case redact.HasKey(c.CA):
+		return failed(cluster.ErrInvalid, needsPath, EnvCA, "the CA's certificate")
+	case redact.HasKey(c.Tenant):
+		return failed(cluster.ErrInvalid, "the tenant's name contains a private key or a token; check --tenant and %s", EnvTenant)
 	case strings.ContainsFunc(c.APIKey, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return failed(cluster.ErrInvalid, "the API key has spaces or characters that no key has; set %s to the output of `ciao create api-key`", EnvAPIKey)
 	case c.Controller == "" && c.APIKey != "":
@@ -106,6 +118,9 @@ func (c Config) URL() (*url.URL, error) {
 
 // urls returns the addresses of Controller, at least one.
 func (c Config) urls() (all []*url.URL, err error) {
+	if redact.HasKey(c.Controller) { // it must not reach a name server
+		return nil, failed(cluster.ErrInvalid, "the controller's address contains a private key or a token; check %s", c.source(EnvController))
+	}
 	addresses := splitList(c.Controller)
 	if len(addresses) == 0 {
 		addresses = []string{c.Controller} // for the error

@@ -3,6 +3,7 @@ package client_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
@@ -38,5 +39,21 @@ func TestCertificatesInOtherEncodings(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+func TestErrorsOmitMisplacedSecrets(t *testing.T) {
+	const secret, host = "TOPSECRETTOPSECRET", "127.0.0.1:1"
+	const key = "-----BEGIN PRIVATE KEY-----\n" + secret + "\n-----END PRIVATE KEY-----"
+	for config, want := range map[client.Config]string{
+		{Certificate: key}:                                             client.EnvClientCert + " must be a path",
+		{Controller: host, APIKey: "k", CA: key}:                       client.EnvCA + " must be a path",
+		{Controller: host, APIKey: "k", Tenant: "ciao_key_" + secret}:  client.EnvTenant,
+		{Controller: "ciao_key_" + secret, APIKey: "k"}:                client.EnvController,
+		{Controller: "http://ann:" + secret + "@" + host, APIKey: "k"}: client.EnvController,
+	} {
+		if _, err := client.New(config); err == nil || strings.Contains(err.Error(), secret) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q without the secret", config, err, want)
+		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/redact"
 )
 
 // maxProblem bounds what is read of an error, in bytes.
@@ -27,6 +28,9 @@ type failure struct {
 	class error
 	error
 }
+
+// Error omits credentials, which a misplaced setting may contain.
+func (f failure) Error() string { return redact.Text(f.error.Error()) }
 
 // Unwrap gives the class and what the sentence wraps.
 func (f failure) Unwrap() []error { return []error{f.class, f.error} }

@@ -36,8 +36,8 @@ var programs = map[string]func(ctx context.Context, args []string, streams termi
 	},
 }
 
-// run runs a line as somebody does who has no cluster.
-func run(t *testing.T, line ...string) (code int, out, err string) {
+// withoutCluster hides the user's clusters and contexts.
+func withoutCluster(t *testing.T) {
 	t.Helper()
 	for _, setting := range os.Environ() {
 		if name, _, _ := strings.Cut(setting, "="); strings.HasPrefix(name, "CIAO_") {
@@ -45,6 +45,12 @@ func run(t *testing.T, line ...string) (code int, out, err string) {
 		}
 	}
 	t.Setenv("HOME", t.TempDir())
+}
+
+// run runs a line as a user who has no cluster.
+func run(t *testing.T, line ...string) (code int, out, err string) {
+	t.Helper()
+	withoutCluster(t)
 	var said, complained bytes.Buffer
 	code = programs[line[0]](t.Context(), line[1:], terminal.Streams{In: strings.NewReader(""), Out: &said, Err: &complained})
 	return code, said.String(), complained.String()

@@ -3,6 +3,8 @@ package terminal
 import (
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/redact"
 )
 
 // argument is one word of an ArgsUsage: NAME, [NAME], NAME… or [NAME…].
@@ -64,6 +66,27 @@ func (l *line) arguments() ([]string, error) {
 		return nil, err
 	}
 	return all, l.count(all, argumentsOf(l.command().ArgsUsage))
+}
+
+// refuseKeysAsPaths rejects a key or a token that is given instead of a path. A command might
+// otherwise create a file of that name, or print parts of it.
+func (l *line) refuseKeysAsPaths(words []string) error {
+	const problem = "%s must be a path, but it contains a private key or a token; save that in a file, and give the file's name"
+	isPath := func(called string) bool {
+		return slices.Contains([]string{"FILE", "FOLDER", "DIRECTORY", "PATH"}, called)
+	}
+	for _, g := range l.flags {
+		if called, _ := describe(l.meant(g)); isPath(called) && redact.HasKey(g.value) {
+			return Usage(problem, g.name)
+		}
+	}
+	own, _ := l.own()
+	for i, a := range own[:min(len(own), len(words))] {
+		if isPath(a.name) && (redact.HasKey(words[i]) || a.several && slices.ContainsFunc(words[i:], redact.HasKey)) {
+			return Usage(problem, a.name)
+		}
+	}
+	return nil
 }
 
 func (l *line) count(words []string, wanted []argument) error {

@@ -4,7 +4,8 @@
 // What is guaranteed: JSON, YAML and templates see the same values under the same names as the HTTP
 // interface gives them, and these names are stable; a table is for people and may change. Nothing
 // is written to standard output but results. Control and bidirectional characters in them are
-// escaped in every form, and in errors.
+// escaped in every form, and in errors. Errors are printed without the credentials that package
+// redact recognizes.
 //
 // A program is a [cli.App] of urfave/cli, with a function for each command, and [Run] runs it:
 //
@@ -53,6 +54,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/ciaocloud/ciao/internal/redact"
 )
 
 // Streams are where a command reads and writes.
@@ -88,7 +91,7 @@ func Keyboard(r io.Reader) (fd int, ok bool) {
 // message is an error made safe for a terminal. Its further lines are set in, so that none looks
 // like a word of the command itself.
 func message(err error) string {
-	lines := strings.Split(err.Error(), "\n")
+	lines := strings.Split(redact.Text(err.Error()), "\n")
 	for i, line := range lines {
 		lines[i] = Printable(line)
 	}
