@@ -11,6 +11,13 @@ type UserCertificate struct {
 	Tenants []string `json:"tenants"`
 	// Expires is zero for a certificate of an earlier release that has not been used since.
 	Expires time.Time `json:"expires,omitzero"`
+	// Key identifies the certificate's key, which a renewal keeps. It is empty for a certificate of
+	// an earlier release that has not been used since.
+	Key string `json:"key,omitempty"`
+	// Machine is the name of the controller whose admin.pem this is or was.
+	Machine string `json:"machine,omitempty"`
+	// Issuer is who created it; empty if that is unknown.
+	Issuer string `json:"issuer,omitempty"`
 }
 
 // ExpiredAt reports whether the certificate is known to have expired by t.

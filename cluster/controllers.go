@@ -79,7 +79,8 @@ const (
 type ControllerReport struct {
 	Node    string `json:"node"`
 	Version string `json:"version"`
-	// Identities are the SSNTP ids of its controller and scheduler, which a demotion revokes.
+	// Identities are the SSNTP ids of its controller and scheduler, and the id of the key in its
+	// admin.pem. A demotion revokes them.
 	Identities []string `json:"identities,omitempty"`
 	// Cause and Reason say why it does not serve requests; they are empty while it does.
 	Cause  Cause  `json:"cause,omitempty"`

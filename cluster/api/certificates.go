@@ -37,6 +37,8 @@ type Certificate struct {
 	Expires     time.Time `json:"expires,omitzero" doc:"absent if an earlier release issued it and it has not been used since"`
 	Revoked     bool      `json:"revoked" doc:"also true if its user was deleted"`
 	UserDeleted bool      `json:"user_deleted,omitempty"`
+	Machine     string    `json:"machine,omitempty" doc:"the controller whose admin.pem this is; its demotion or removal revokes the certificate"`
+	Issuer      string    `json:"issuer,omitempty" doc:"who created it; absent if that was not recorded"`
 	Certificate string    `json:"certificate,omitempty" doc:"PEM; only in the response that creates it"`
 	Cluster     string    `json:"cluster,omitempty" doc:"the cluster's name, in the same response"`
 	Controller  string    `json:"controller,omitempty" doc:"controller.address of the cluster file, in the same response"`

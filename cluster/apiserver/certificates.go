@@ -27,12 +27,14 @@ func (s *Server) createCertificate(ctx context.Context, in *struct{ Body api.Cre
 		}
 	}
 	certificate, err := s.config.Controller.IssueUser(ctx, controller.UserRequest{
-		User:     holder.ID,
-		Name:     in.Body.Name,
-		Tenants:  in.Body.Tenants,
-		Operator: in.Body.Operator,
-		CSR:      []byte(in.Body.Request),
-		ValidFor: time.Duration(in.Body.ValidFor),
+		Issuer:       callerOf(ctx).Name,
+		IssuerSerial: callerOf(ctx).CredentialID,
+		User:         holder.ID,
+		Name:         in.Body.Name,
+		Tenants:      in.Body.Tenants,
+		Operator:     in.Body.Operator,
+		CSR:          []byte(in.Body.Request),
+		ValidFor:     time.Duration(in.Body.ValidFor),
 	})
 	if err != nil {
 		return api.Certificate{}, err
@@ -89,5 +91,7 @@ func certificateOf(c controller.Certificate) api.Certificate {
 		Expires:     c.Expires,
 		Revoked:     c.Revoked || c.UserDeleted,
 		UserDeleted: c.UserDeleted,
+		Machine:     c.Machine,
+		Issuer:      c.Issuer,
 	}
 }

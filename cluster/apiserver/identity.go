@@ -152,7 +152,11 @@ func (s *Server) stillGood(certificate *x509.Certificate, now time.Time) error {
 	if s.config.Admit == nil {
 		return nil
 	}
-	if err := s.config.Admit(certificate); err != nil {
+	switch err := s.config.Admit(certificate); {
+	case errors.Is(err, certs.ErrKeyRevoked):
+		return cluster.WithCause(fmt.Errorf("the client certificate was refused: %w, because its machine is no longer a controller; "+
+			"get a new one with `sudo ciao create certificate NAME --operator` on a controller", err), cluster.CauseRevoked)
+	case err != nil:
 		return fmt.Errorf("the client certificate was refused: %w; ask an operator for a new one", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -40,8 +41,8 @@ func (s *session) demote() *cli.Command {
 	return s.changeOfRole("demote", &cli.Command{
 		ArgsUsage: "CONTROLLER", Usage: "Make a controller a plain node, whose instances keep running (operator)",
 		UsageText: "  ciao demote node node-3", BashComplete: s.complete(controllers),
-		Description: `The machine erases the CA's key, the store and the uploaded images. A demotion that would cost the
-quorum is refused. To replace a controller, promote the new node first.`,
+		Description: `The machine erases the CA's key, the store and the uploaded images, and its admin.pem is revoked. A
+demotion that would cost the quorum is refused. To replace a controller, promote the new node first.`,
 	}, func(ctx context.Context, c *client.Client, args []string, say func(...string), waiting func(api.Controller)) ([]api.Controller, error) {
 		demoted, err := c.Controller(ctx, args[0])
 		if err == nil {
@@ -51,10 +52,17 @@ quorum is refused. To replace a controller, promote the new node first.`,
 			return nil, controllers.hint(ctx, c, args[0], err)
 		}
 		all, err := c.AwaitDemotion(ctx, demoted, waiting)
-		if err == nil {
+		if err != nil {
+			return nil, err
+		}
+		if _, err := c.Controllers(ctx); cluster.CauseOf(err) == cluster.CauseRevoked {
+			say("The demotion has revoked your certificate, the admin.pem of "+demoted.Name+".",
+				"On a remaining controller, `sudo ciao list controllers` shows "+demoted.Name+" until it has erased its files.")
+		}
+		if len(all) > 0 {
 			say(nouns.AfterDemotion(all)...)
 		}
-		return all, err
+		return all, nil
 	})
 }
 

@@ -36,9 +36,12 @@ func (c *Client) AwaitPromotion(ctx context.Context, promoted []api.Controller, 
 // AwaitDemotion is AwaitPromotion for a demotion. It waits until the machine has erased the
 // controller's files. If its node is not connected, it waits only until the controller has left the
 // store, and the result still has it, with the role cluster.ControllerRemoved.
+//
+// If the client uses the machine's own admin.pem, the wait ends when the demotion revokes that. The
+// result is then the other controllers as they were last seen, if at all.
 func (c *Client) AwaitDemotion(ctx context.Context, demoted api.Controller, progress func(api.Controller)) ([]api.Controller, error) {
 	var missing time.Time
-	return c.awaitControllers(ctx, "demotion", []api.Controller{demoted}, progress, func(ctx context.Context, now api.Controller, gone bool) (bool, error) {
+	all, err := c.awaitControllers(ctx, "demotion", []api.Controller{demoted}, progress, func(ctx context.Context, now api.Controller, gone bool) (bool, error) {
 		switch {
 		case gone:
 			return true, nil
@@ -56,6 +59,10 @@ func (c *Client) AwaitDemotion(ctx context.Context, demoted api.Controller, prog
 		missing = cmp.Or(missing, time.Now())
 		return !demoted.Up || time.Since(missing) > obeyIn, nil
 	})
+	if cluster.CauseOf(err) == cluster.CauseRevoked {
+		return slices.DeleteFunc(all, func(other api.Controller) bool { return other.ID == demoted.ID }), nil
+	}
+	return all, err
 }
 
 // settled reports whether a controller's promotion or demotion has finished. If gone is set, the
@@ -102,8 +109,14 @@ func (c *Client) awaitControllers(ctx context.Context, change string, wanted []a
 		return all, done, nil
 	}
 	var away error // why the last list failed
+	var seen []api.Controller
 	for {
 		all, done, err := look()
+		if err == nil {
+			seen = all
+		} else if cluster.CauseOf(err) == cluster.CauseRevoked {
+			return seen, err
+		}
 		if ctx.Err() == nil {
 			away = err
 		}

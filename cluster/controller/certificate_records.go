@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -64,6 +66,7 @@ func recordOf(certificate *x509.Certificate) cluster.UserCertificate {
 		Name:    summary.Name,
 		Tenants: summary.Tenants,
 		Expires: summary.NotAfter.UTC(),
+		Key:     certs.KeyID(certificate).String(),
 	}
 }
 
@@ -91,8 +94,14 @@ func (c *Controller) statusOf(r store.Reader, record cluster.UserCertificate) Ce
 }
 
 func (c *Controller) isRevoked(record cluster.UserCertificate) bool {
+	if c.revocations == nil {
+		return false
+	}
+	if key, err := ssntp.ParseID(record.Key); err == nil && c.revocations.HasID(key) {
+		return true
+	}
 	serial, ok := parseSerial(record.Serial)
-	return ok && c.revocations != nil && c.revocations.Has(serial)
+	return ok && c.revocations.Has(serial)
 }
 
 // parseSerial accepts hexadecimal in either case, with or without colons.
@@ -154,6 +163,9 @@ func ambiguous(name string, found []Certificate, remedy string) error {
 	var choices []string
 	for _, one := range found[:min(len(found), most)] {
 		about := one.holder()
+		if one.Machine != "" {
+			about = rootOn(one.Machine)
+		}
 		if !one.Expires.IsZero() {
 			about += ", until " + one.Expires.Format(time.DateOnly)
 		}
@@ -166,11 +178,11 @@ func ambiguous(name string, found []Certificate, remedy string) error {
 }
 
 // NoteCertificate records a verified user's certificate on its first use, if the store lacks it:
-// earlier releases, `ciao init` and singlevm issue certificates without a record, and a restored
-// backup lacks the newer ones. It never fails the request; a later one tries again.
+// earlier releases and singlevm issue certificates without a record, and a restored backup lacks
+// the newer ones. It never fails the request; a later one tries again.
 func (c *Controller) NoteCertificate(ctx context.Context, certificate *x509.Certificate) {
 	had, err := state.Certificates.Get(c.store.Latest(), certificate.SerialNumber.Text(16))
-	if err == nil && !had.Expires.IsZero() {
+	if err == nil && had.Key != "" {
 		return
 	}
 	if failed := c.noteFailed.Load(); failed != nil && time.Since(*failed) < notePause {
@@ -178,11 +190,38 @@ func (c *Controller) NoteCertificate(ctx context.Context, certificate *x509.Cert
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
 	defer cancel()
-	if err := c.update(ctx, func(tx store.Tx) error { return c.putCertificate(tx, recordOf(certificate)) }); err != nil {
+	record := recordOf(certificate)
+	err = c.update(ctx, func(tx store.Tx) error {
+		if had, _ := state.Certificates.Get(tx, record.Serial); had.Key != "" {
+			return nil
+		}
+		for other := range state.Certificates.By(tx, state.ByName, record.Name) {
+			if other.Key == record.Key && other.Machine != "" { // one is a renewal of the other
+				record.Machine, record.Issuer = other.Machine, other.Issuer
+			}
+		}
+		return c.putCertificate(tx, record)
+	})
+	if err != nil {
 		c.noteFailed.Store(new(time.Now()))
 		c.logger.Warn("cannot record a user's certificate", slog.String("name", certificate.Subject.CommonName), slog.Any("error", err))
 	}
 }
+
+// NoteAdmin records the certificate in a controller's admin.pem. The machine is named after its
+// node, or by hostname if the cluster has no such node.
+func (c *Controller) NoteAdmin(ctx context.Context, certificate *x509.Certificate, node, hostname string) error {
+	view, record := c.store.Latest(), recordOf(certificate)
+	if had, _ := state.Certificates.Get(view, record.Serial); had.Machine != "" {
+		return nil
+	}
+	machine, _ := state.Nodes.Get(view, node)
+	record.Machine = cmp.Or(machine.Hostname, hostname)
+	record.Issuer = rootOn(record.Machine)
+	return c.update(ctx, func(tx store.Tx) error { return c.putCertificate(tx, record) })
+}
+
+func rootOn(machine string) string { return "root on " + machine }
 
 // putCertificate stores a record, and deletes some that expired long ago. If the table is full, it
 // deletes any that are no longer valid.

@@ -15,12 +15,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 func init() {
 	sampleRows = append(sampleRows, func(tx store.Tx, tenant string) error {
-		return state.Certificates.Put(tx, cluster.UserCertificate{Serial: "1f", Name: "ann", Tenants: []string{tenant}, Expires: time.Now().UTC()})
+		return state.Certificates.Put(tx, cluster.UserCertificate{
+			Serial: "1f", Name: "ann", Tenants: []string{tenant}, Expires: time.Now().UTC(),
+			Key: "bbbbbbbb-0000-4000-8000-0000000000e2", Machine: "first", Issuer: "root on first",
+		})
 	})
 }
 
@@ -134,4 +138,31 @@ func TestCertificateRecordsAreBounded(t *testing.T) {
 		issue("in place of the revoked one", 0, nil)
 		issue("one too many", 0, cluster.ErrOverQuota)
 	})
+}
+
+func TestRevokingAMachinesKeyRevokesAllItsRenewals(t *testing.T) {
+	c, _ := twoControllers(t)
+	admin, err := c.authority.Issue(certs.User("admin", state.OperatorOrganization))
+	require.NoError(t, err)
+	renewed, err := c.authority.Renew(admin.Certificate)
+	require.NoError(t, err)
+	require.NoError(t, c.NoteAdmin(t.Context(), renewed, "", "first"))
+	c.NoteCertificate(t.Context(), admin.Certificate) // an earlier copy of the file
+
+	key, err := certs.NewKey()
+	require.NoError(t, err)
+	csr, err := certs.NewRequest(key)
+	require.NoError(t, err)
+	olga, err := c.IssueUser(t.Context(), UserRequest{Name: "olga", Operator: true, CSR: csr, Issuer: "admin", IssuerSerial: renewed.SerialNumber.Text(16)})
+	require.NoError(t, err)
+
+	require.NoError(t, c.RevokeIdentity(certs.KeyID(renewed).String()))
+	for certificate, machine := range map[*x509.Certificate]string{admin.Certificate: "first", renewed: "first", olga: ""} {
+		shown, err := c.Certificate(t.Context(), certificate.SerialNumber.Text(16))
+		require.NoError(t, err)
+		refused := errors.Is(c.revocations.Check(certificate), certs.ErrRevoked)
+		if shown.Machine != machine || shown.Issuer != "root on first" || shown.Revoked != refused || refused != (machine != "") {
+			t.Errorf("refused: %t, and listed as %+v", refused, shown)
+		}
+	}
 }

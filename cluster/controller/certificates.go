@@ -23,6 +23,9 @@ type UserRequest struct {
 	User     string   // id of the user whose roles apply, instead of Tenants and Operator
 	CSR      []byte   // signing request (PKCS #10); only its key is used
 	ValidFor time.Duration
+
+	Issuer       string // the caller's name
+	IssuerSerial string // of the caller's certificate, if it has one
 }
 
 const (
@@ -62,7 +65,12 @@ func (c *Controller) IssueUser(ctx context.Context, request UserRequest) (*x509.
 	event := cluster.Event{Severity: cluster.Info, Reason: "CertificateIssued",
 		Message: fmt.Sprintf("A certificate for %s was issued to %q; its serial number is %x.", owners, request.Name, certificate.SerialNumber)}
 	return certificate, c.update(ctx, func(tx store.Tx) error {
-		return errors.Join(c.putCertificate(tx, recordOf(certificate)), state.PutEvent(tx, event))
+		record := recordOf(certificate)
+		record.Issuer = request.Issuer
+		if issuer, _ := state.Certificates.Get(tx, request.IssuerSerial); issuer.Machine != "" {
+			record.Issuer = rootOn(issuer.Machine) // every admin.pem has the same name
+		}
+		return errors.Join(c.putCertificate(tx, record), state.PutEvent(tx, event))
 	})
 }
 

@@ -73,6 +73,8 @@ type Revocations interface {
 	Check(*x509.Certificate) error
 	// Has reports whether a serial number is on the list.
 	Has(serial *big.Int) bool
+	// HasID reports whether the id of a node or a key is on the list.
+	HasID(id ssntp.ID) bool
 	// Take brings a list in force that came from elsewhere, unless it is older than the one in
 	// force. Its error says that the list is not the authority's, or was not kept.
 	Take(list []byte) error

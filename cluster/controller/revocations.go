@@ -106,8 +106,8 @@ func storedRevocations(r store.Reader) []byte {
 	return row.List
 }
 
-// RevokeIdentity revokes all certificates with an SSNTP id: those of a node, a controller or a
-// scheduler.
+// RevokeIdentity revokes all certificates with an id: that of a node, a controller, a scheduler or
+// a key.
 func (c *Controller) RevokeIdentity(identity string) error {
 	if c.authority == nil || c.revokedFile == "" {
 		return nil

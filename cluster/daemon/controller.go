@@ -137,6 +137,7 @@ func (d controllerDaemon) serve(ctx context.Context, listener net.Listener, db *
 	d.logger.Info("controller runs", "api", listener.Addr().String(), "version", d.Version)
 	return together(ctx, slices.Concat(parts, both.replica.parts(), []part{
 		link.Run, both.ShareRevocations,
+		func(ctx context.Context) error { return d.recordAdmin(ctx, both.Controller) },
 		func(ctx context.Context) error { return d.lead(ctx, both.leadership, db, link) },
 		func(ctx context.Context) error { return server.Run(ctx, listener) },
 	})...)

@@ -108,12 +108,15 @@ func (e Environment) probe(ctx context.Context, peers *http.Client, address stri
 // ownNode returns the id of this machine's node; empty if it has no launcher.
 func (e Environment) ownNode() string { return e.idOf(config.LauncherCertificate) }
 
-// ownIdentities returns the ids of this machine's controller and scheduler.
+// ownIdentities returns the ids of this machine's controller and scheduler, and of root's key.
 func (e Environment) ownIdentities() (ids []string) {
 	for _, name := range []string{config.ControllerCertificate, config.SchedulerCertificate} {
 		if id := e.idOf(name); id != "" {
 			ids = append(ids, id)
 		}
+	}
+	if admin, err := certs.LoadCertificate(e.Config.PKI.AdminFile()); err == nil {
+		ids = append(ids, certs.KeyID(admin).String())
 	}
 	return ids
 }

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"log/slog"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -49,6 +52,22 @@ func (e Environment) renewOwn(ctx context.Context, authority *certs.Authority, l
 	group.Wait()
 	<-ctx.Done()
 	return nil
+}
+
+// recordAdmin keeps this machine's admin.pem in the list of certificates, also after the file is
+// renewed or replaced.
+func (d controllerDaemon) recordAdmin(ctx context.Context, c *controller.Controller) error {
+	hostname, _ := os.Hostname() // the node's name takes precedence
+	for {
+		if admin, err := certs.LoadCertificate(d.Config.PKI.AdminFile()); err == nil {
+			if err := c.NoteAdmin(ctx, admin, d.ownNode(), cmp.Or(d.Config.Launcher.Hostname, hostname)); err != nil && ctx.Err() == nil {
+				d.logger.Warn("cannot record the certificate in admin.pem; retrying", "error", err)
+			}
+		}
+		if wait.Sleep(ctx, time.Minute) != nil {
+			return nil
+		}
+	}
 }
 
 func renewedBy(authority *certs.Authority) func(context.Context, *x509.Certificate) (*x509.Certificate, error) {

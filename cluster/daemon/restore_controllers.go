@@ -84,7 +84,7 @@ func (e Environment) checkOthersStopped(ctx context.Context, controllers []clust
 	return nil
 }
 
-// revokeOthers revokes the controllers and schedulers of all machines but this one.
+// revokeOthers revokes the controller, the scheduler and the admin.pem of every other machine.
 func (e Environment) revokeOthers(controllers []cluster.Controller) error {
 	if len(controllers) == 0 {
 		return nil

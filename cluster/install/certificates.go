@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -144,6 +145,27 @@ func IssueUser(authority *certs.Authority, file string, subject certs.Subject) e
 	}
 	if err := statefile.Write(file, text, true); err != nil {
 		return fmt.Errorf("the certificate of %s: %w", subject.User, err)
+	}
+	return nil
+}
+
+// removeRevokedAdmin makes way for a new admin.pem, so that root on a controller can always regain
+// access. A former controller keeps its revoked file.
+func (m Machine) removeRevokedAdmin(authority *certs.Authority) error {
+	settings, err := config.Load(m.ClusterFile())
+	if err != nil {
+		return err
+	}
+	list, err := certs.WatchRevocations(settings.PKI.Revoked, authority.Certificate, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil // the daemons report an unusable list
+	}
+	revoked := func(file string) bool {
+		certificate, err := certs.LoadCertificate(file)
+		return err == nil && list.Check(certificate) != nil
+	}
+	if revoked(m.AdminFile()) && !revoked(settings.PKI.CertificateFile(config.ControllerCertificate)) {
+		return os.Remove(m.AdminFile())
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -139,4 +142,60 @@ network: {underlay: lo}
 			}
 		}
 	}
+}
+
+func TestOnlyAControllerReplacesItsRevokedAdmin(t *testing.T) {
+	m := Machine{Root: t.TempDir()}
+	require.NoError(t, os.MkdirAll(m.pki().Directory, 0o755))
+	settings, err := WriteClusterFile(m.ClusterFile(), fmt.Sprintf(`api_version: ciao/v1
+name: test
+pki: {directory: %s}
+scheduler: {addresses: ['127.0.0.1:1']}
+controller: {address: '127.0.0.1:2', directory: %s}
+network: {underlay: lo}
+`, m.pki().Directory, m.state("controller")))
+	require.NoError(t, err)
+	authority, err := m.certify()
+	require.NoError(t, err)
+	load := func(file string) *x509.Certificate {
+		certificate, err := certs.LoadCertificate(file)
+		require.NoError(t, err)
+		return certificate
+	}
+	replacedAfterRevoking := func(files ...string) bool {
+		before := load(m.AdminFile())
+		for _, file := range files {
+			require.NoError(t, authority.Revoke(settings.PKI.Revoked, load(file).SerialNumber))
+		}
+		_, err := m.certify()
+		require.NoError(t, err)
+		return certs.KeyID(load(m.AdminFile())) != certs.KeyID(before)
+	}
+	if replacedAfterRevoking() {
+		t.Error("a valid admin.pem was replaced")
+	}
+	if !replacedAfterRevoking(m.AdminFile()) {
+		t.Error("root stays locked out")
+	}
+	if replacedAfterRevoking(m.AdminFile(), m.pki().CertificateFile(config.ControllerCertificate)) {
+		t.Error("a former controller has regained access")
+	}
+}
+
+// A demotion revokes the certificate with which root on that machine waits for it.
+func TestWaitsEndWhenTheDemotionRevokesTheCaller(t *testing.T) {
+	a := apiservertest.NewPromotable(t)
+	file := a.Operator()
+	admin, err := certs.LoadCertificate(file)
+	require.NoError(t, err)
+	root, node := a.Client(file), apiservertest.Machines[2]
+
+	require.NoError(t, a.Authority.Revoke(a.Revoked(), admin.SerialNumber))
+	if Demote(t.Context(), root, node) == nil {
+		t.Error("a revocation by an operator counts as a demotion")
+	}
+	require.NoError(t, a.Authority.RevokeNode(a.Revoked(), certs.KeyID(admin)))
+	require.NoError(t, Demote(t.Context(), root, node))
+	_, err = root.AwaitDemotion(t.Context(), api.Controller{ID: node}, func(api.Controller) {})
+	require.NoError(t, err)
 }

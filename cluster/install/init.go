@@ -121,6 +121,9 @@ func (m Machine) certify(apiNames ...string) (*certs.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := m.removeRevokedAdmin(authority); err != nil {
+		return nil, err
+	}
 	return authority, IssueUser(authority, m.AdminFile(), certs.User("admin", api.Admin))
 }
 

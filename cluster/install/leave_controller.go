@@ -69,6 +69,8 @@ func Demote(ctx context.Context, operator *client.Client, node string) (problem 
 		switch {
 		case errors.Is(err, cluster.ErrNotFound), err == nil && c.Role == cluster.ControllerRemoved:
 			return nil
+		case cluster.CauseOf(err) == cluster.CauseRevoked: // the removal has revoked this machine's admin.pem
+			return nil
 		case ctx.Err() != nil:
 			return cmp.Or(problem, err, ctx.Err())
 		case err == nil:

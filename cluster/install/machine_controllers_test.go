@@ -87,6 +87,8 @@ func TestMachineFirstMachineDies(t *testing.T) {
 	d.ciao("evacuate", "--lost", lost)
 	d.ciao("delete", "node", lost)
 	d.hasVoters(second, third, fourth)
+	d.until("^true$", "list", "certificates", "-f", `{{if and .machine .revoked}}true{{end}}`)
+	d.fails("no longer a controller", "list", "nodes", "--controller", second.address, "--cert", first.AdminFile(), "--ca-cert", first.pki().CAFile())
 	d.passed("replacement")
 
 	d.loseQuorum(fourth, second, third)

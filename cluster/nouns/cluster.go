@@ -108,7 +108,7 @@ var Certificates = Noun[api.Certificate]{
 	Order: func(a, b api.Certificate) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), a.Expires.Compare(b.Expires))
 	},
-	Columns: "name, role, tenant, serial, expires, revoked",
+	Columns: "name, role, tenant, serial, expires, revoked, machine, issuer",
 	Values: map[string]func(api.Certificate) string{
 		"role": func(c api.Certificate) string {
 			if c.UserDeleted {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -24,6 +25,9 @@ const pemRevocations = "X509 CRL"
 
 // ErrRevoked: the certificate is on the list of its authority.
 var ErrRevoked = errors.New("it is revoked")
+
+// ErrKeyRevoked is the ErrRevoked of a certificate whose [KeyID] is on the list.
+var ErrKeyRevoked = fmt.Errorf("%w", ErrRevoked)
 
 // Revoke adds serial numbers to the authority's list (RFC 5280) in a PEM file, which it creates if
 // necessary. It replaces the file atomically, and waits for other writers.
@@ -83,6 +87,14 @@ func (a *Authority) MergeRevocations(file string) error {
 // remembers, and those that are issued later.
 func (a *Authority) RevokeNode(file string, id ssntp.ID) error { return a.Revoke(file, nodeSerial(id)) }
 
+// KeyID identifies a certificate's key. [Authority.RevokeNode] with this id revokes all
+// certificates for that key, including its earlier and later renewals.
+func KeyID(certificate *x509.Certificate) (id ssntp.ID) {
+	digest := sha256.Sum256(certificate.RawSubjectPublicKeyInfo)
+	copy(id[:], digest[:])
+	return id
+}
+
 // nodeSerial stands for a node in the list: 2^128 plus its id, which is above the serial number of
 // every certificate.
 func nodeSerial(id ssntp.ID) *big.Int { return new(big.Int).SetBytes(append([]byte{1}, id[:]...)) }
@@ -133,8 +145,8 @@ func (r *Revocations) Check(certificate *x509.Certificate) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tryRefresh()
-	if r.has(certificate) && bytes.Equal(certificate.RawIssuer, r.authority.RawSubject) {
-		return fmt.Errorf("%w (%s, serial %x)", ErrRevoked, certificate.Subject.CommonName, certificate.SerialNumber)
+	if why := r.find(certificate); why != nil && bytes.Equal(certificate.RawIssuer, r.authority.RawSubject) {
+		return fmt.Errorf("%w (%s, serial %x)", why, certificate.Subject.CommonName, certificate.SerialNumber)
 	}
 	return nil
 }
@@ -147,13 +159,23 @@ func (r *Revocations) Has(serial *big.Int) bool {
 	return r.revoked[serial.String()]
 }
 
-// has says whether the list has a certificate, or its node.
-func (r *Revocations) has(certificate *x509.Certificate) bool {
-	if r.revoked[certificate.SerialNumber.String()] {
-		return true
+// HasID reports whether a node's id or a [KeyID] is on the list.
+func (r *Revocations) HasID(id ssntp.ID) bool { return r.Has(nodeSerial(id)) }
+
+// find returns an error if the list has a certificate, its key or its node.
+func (r *Revocations) find(certificate *x509.Certificate) error {
+	switch {
+	case len(r.revoked) == 0:
+		return nil
+	case r.revoked[nodeSerial(KeyID(certificate)).String()]:
+		return ErrKeyRevoked
+	case r.revoked[certificate.SerialNumber.String()]:
+		return ErrRevoked
 	}
-	identity, err := ssntp.IdentityOf(certificate)
-	return err == nil && r.revoked[nodeSerial(identity.ID).String()]
+	if identity, err := ssntp.IdentityOf(certificate); err == nil && r.revoked[nodeSerial(identity.ID).String()] {
+		return ErrRevoked
+	}
+	return nil
 }
 
 // Admit is Check for the field Admit of [ssntp.ServerConfig].

@@ -11,6 +11,8 @@
 //     that knows the id of its task, and that has not finished it.
 //   - A node's certificate sets no address but its own, once, and never one of another controller.
 //   - A machine is told to erase its files only after an operator has demoted it.
+//   - A removed controller's certificates are revoked, including its admin.pem, except those that
+//     a remaining controller also uses.
 //   - The rows follow the store's membership, so a new leader continues any step of its
 //     predecessor.
 //   - While the table is empty, the loop has no timer and writes nothing.
@@ -81,7 +83,7 @@ type Manager struct {
 	Settings func(ctx context.Context) (cluster.ControllerSettings, error)
 	// Probe asks the controller at an API address for its report.
 	Probe func(ctx context.Context, api string) (cluster.ControllerReport, error)
-	// Revoke revokes all certificates with an SSNTP id.
+	// Revoke revokes all certificates with one of the identities in a controller's report.
 	Revoke func(identity string) error
 }
 

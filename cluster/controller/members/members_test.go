@@ -362,6 +362,25 @@ func TestOnlyADemotedControllersOwnCertificatesAreRevoked(t *testing.T) {
 	})
 }
 
+func TestDemotionRevokesEarlierIdentitiesAndWarnsOfAnUnknownAdmin(t *testing.T) {
+	for warnings, earlier := range [][]string{{"scheduler-c", "admin-c"}, {"scheduler-c"}} {
+		inWorld(t, func(w *world) {
+			w.grow("b", "c")
+			row := w.row("c")
+			row.Report.Identities = earlier
+			w.must(w.write(func(tx store.Tx) error {
+				return errors.Join(state.Controllers.Put(tx, row), state.Certificates.Put(tx, cluster.UserCertificate{Serial: "1", Machine: "a"}))
+			}))
+			w.pass(3)
+			w.must(w.demote("c"))
+			w.pass(10)
+			if got := w.events("CertificateNotRevoked"); got != warnings || !slices.Equal(w.revoked, append([]string{"controller-c"}, earlier...)) {
+				t.Errorf("with %v: %d warnings, and revoked %v", earlier, got, w.revoked)
+			}
+		})
+	}
+}
+
 func TestLoopSleepsUntilTheFirstRow(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.shared = true

@@ -164,8 +164,13 @@ func (p *planner) followProbe(e *entry) {
 	starting := isLearner(*e) && e.Report.Node == ""
 	switch {
 	case o.steady:
-		if e.Down, e.Report = (time.Time{}), o.report; len(o.report.Identities) == 0 {
-			e.Report.Identities = before.Report.Identities
+		e.Down, e.Report = time.Time{}, o.report
+		// A certificate stays valid after its file is deleted or replaced, so keep earlier identities.
+		e.Report.Identities = slices.Clone(o.report.Identities)
+		for _, id := range before.Report.Identities {
+			if !slices.Contains(e.Report.Identities, id) && len(e.Report.Identities) < maxListed {
+				e.Report.Identities = append(e.Report.Identities, id)
+			}
 		}
 	case !o.silent.IsZero() && p.now.Sub(o.silent) >= p.downAfter && e.Down.IsZero() && !starting:
 		e.Down = o.silent.UTC()

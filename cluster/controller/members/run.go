@@ -120,10 +120,13 @@ func (m *Manager) dismiss(ctx context.Context, term store.Store) error {
 		}
 		_, err := term.Update(ctx, func(tx store.Tx) error {
 			e, _ := load(tx).find(e.Node)
-			switch {
-			case !due(e):
+			if !due(e) {
 				return nil
-			case e.deleted():
+			}
+			if err := state.PutEvent(tx, unknownAdmin(tx, e)); err != nil {
+				return err
+			}
+			if e.deleted() {
 				return state.Controllers.Delete(tx, e.Node)
 			}
 			e.Task = newTask(cluster.TaskErase)
@@ -134,4 +137,20 @@ func (m *Manager) dismiss(ctx context.Context, term store.Store) error {
 		}
 	}
 	return nil
+}
+
+// unknownAdmin returns a warning if a removed controller has never reported its admin.pem, as those
+// of release 0.4 do not. A guess could revoke the certificate of a remaining operator.
+func unknownAdmin(r store.Reader, e entry) (warning cluster.Event) {
+	const daemons = 2 // the controller and the scheduler
+	if len(e.Report.Identities) != daemons || e.Task.Kind != "" {
+		return warning
+	}
+	for record := range state.Certificates.All(r) {
+		if record.Machine != "" { // singlevm's machines have no admin.pem
+			return event(e, cluster.Warning, "CertificateNotRevoked", "has never reported its admin.pem, which therefore stays valid; "+
+				"if it was ever used, `ciao list certificates` shows it as admin without a machine, and `ciao revoke certificate SERIAL` revokes it")
+		}
+	}
+	return warning
 }

@@ -116,6 +116,8 @@ var migrations = []store.Migration{
 	{Number: 13, Name: "controllers", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds the table of moves, and their fields of instances, volumes, snapshots and nodes.
 	{Number: 14, Name: "moves", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds fields of certificates. An older controller would also accept a revoked admin.pem.
+	{Number: 15, Name: "issuers", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.
