@@ -12,8 +12,8 @@ import (
 
 // The commit and the version of the last release.
 const (
-	lastRelease = "78107ce0"
-	lastVersion = "0.3.0"
+	lastRelease = "cfceecbd"
+	lastVersion = "0.4.0"
 )
 
 // lastReleasePackage returns the path of its .deb, which is built once, into the user's cache.
