@@ -2,16 +2,19 @@ package systemtest
 
 import "strings"
 
-// route serves the service hello through the ingress and puts it into a security group, both
-// without a new container. It then restarts and kills the launcher, in whose unit the proxy runs.
+// route serves the service hello through the ingress and puts it into a security group.
 func (h *host) route() {
 	h.t.Helper()
 	h.try("the project reaches the service", h.eventually(fromProject("timeout 20 wget -qO- http://$to")))
 	h.try("enable the ingress", h.eventually(`sudo ciao update ingress --node "$(sudo ciao list nodes -f '{{.id}}')"`))
 	h.try("add a route and a security group", "sudo ciao --admin create domain localhost --tenant blue && "+as("blue")+"apply -f routed.yaml --wait")
-	h.verifyRoute("at first")
+}
 
-	proxy, _ := h.try("find the proxy", "pgrep -x ciao-ingress")
+// restartLauncher restarts and kills the launcher, in whose unit the proxy runs.
+func (h *host) restartLauncher() {
+	h.t.Helper()
+	proxy, _ := h.try("the only proxy runs the new program", h.eventually(
+		`pid=$(pgrep -x ciao-ingress); echo "$pid"; sudo test "/proc/$pid/exe" -ef /usr/bin/ciao`))
 	for _, verb := range []string{"restart", "kill --signal=KILL --kill-whom=main"} {
 		h.try("the route is served during systemctl "+verb, "sudo systemctl "+verb+" ciao-launcher && "+routeServes("hello.localhost", "hello"))
 		h.try("the new launcher shares the listeners with the same proxy", h.eventually(

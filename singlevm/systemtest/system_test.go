@@ -3,6 +3,7 @@ package systemtest
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -56,11 +57,31 @@ func system(t *testing.T, suite string) {
 	m.works("after a power cut")
 	m.run("upgrade Docker", upgrade)
 	m.works("after an upgrade of Docker")
+	m.promote()
 
 	m.run("singlevm cleanup", "cd ciao && sudo bin/singlevm cleanup")
 	if diff := cmp.Diff(before, m.look()); diff != "" {
 		t.Errorf("cleanup did not leave the machine as it was (-before +after):\n%s", diff)
 	}
+}
+
+// promote adds two controllers, and stops the first for a while. Each promotion runs in the unit of
+// a launcher that it restarts. This step comes last, because more daemons slow an emulated guest.
+func (m *machine) promote() {
+	m.t.Helper()
+	m.state = asBlue + "sudo bin/singlevm status; ciao list controllers"
+	if _, ok := m.try("promote two nodes", "cd ciao && sudo bin/singlevm setup --controllers 3"); !ok {
+		return
+	}
+	m.try("their units start at boot", "ls /etc/systemd/system/multi-user.target.wants | grep -cE '^ciao-singlevm-(controller|scheduler)' | grep -x 6")
+	voters := func(up int) string {
+		return asBlue + patiently(fmt.Sprint(`ciao list controllers -f '{{.role}} {{.up}}' | grep -cx 'voter true' | grep -x `, up))
+	}
+	m.try("three controllers vote", voters(3))
+	m.try("stop the first controller", "sudo systemctl stop ciao-singlevm-controller")
+	m.try("another controller leads, and notices that", voters(2))
+	m.works("without the first controller")
+	m.try("the first controller returns", "sudo systemctl start ciao-singlevm-controller && "+voters(3))
 }
 
 // sharing gives a guest a directory, and takes virtualisation from it where that is no good. An
@@ -199,10 +220,13 @@ func (m *machine) diagnose() string {
 	return said
 }
 
+// asBlue begins a line that uses the cluster as tenant blue.
+const asBlue = `cd ciao && eval "$(sudo bin/singlevm env)" && export PATH=$PWD/bin:$PATH && `
+
 // ciao runs a command as tenant blue.
 func (m *machine) ciao(words string) string {
 	m.t.Helper()
-	return m.run("ciao "+words, `cd ciao && eval "$(sudo bin/singlevm env)" && bin/ciao `+words)
+	return m.run("ciao "+words, asBlue+"ciao "+words)
 }
 
 // upgrade does what the packages of Docker and containerd do at the end of an upgrade.
@@ -212,7 +236,7 @@ const upgrade = "sudo systemctl restart containerd docker"
 // that the cluster reports are not enough, because they may be stale.
 func (m *machine) works(when string) {
 	m.t.Helper()
-	m.try("all instances run "+when, `cd ciao && eval "$(sudo bin/singlevm env)" && export PATH=$PWD/bin:$PATH && works() {
+	m.try("all instances run "+when, asBlue+`works() {
 			ciao exec web-1 -- wget -T 9 -qO- http://web-2 && ciao exec bare -- sh -c 'echo a process' || return
 			`+routeServes("shop.localhost", "shop")+` || return
 			for machine in $(ciao list instances -f '{{if eq .kind "vm"}}{{index .addresses 0}}{{end}}'); do

@@ -14,9 +14,8 @@ import (
 )
 
 // TestSystemUpgradeDebian13 runs a service, a Compose project and an edge's containers under the
-// last release, and takes them through a package upgrade, updates and a reboot. After the upgrade
-// the service gets a route and a security group. An edge member is a whole cluster, so one guest is
-// enough.
+// last release, and takes them through a package upgrade, updates and a reboot. The service has a
+// route and a security group. An edge member is a whole cluster, so one guest is enough.
 func TestSystemUpgradeDebian13(t *testing.T) {
 	require.Guest(t)
 	t.Parallel()
@@ -27,12 +26,12 @@ func TestSystemUpgradeDebian13(t *testing.T) {
 	h := &host{machine: m, data: rand.Text()}
 	h.installLastRelease()
 	h.deploy()
+	h.route()
 	h.verify("under the last release")
 	h.upgrade()
-	h.route()
+	h.restartLauncher()
 	h.Reboot(t)
 	h.verify("after a reboot")
-	h.verifyRoute("after a reboot")
 	h.try("replace db", compose("WEB=2 DB=2", "up")+" && "+compose("", "exec -T db sh -c '[ $REVISION = 2 ]'"))
 	h.expect("the volumes' data is intact in the new db", projectPort, h.data, "named/data", "image/data")
 	h.try("leave the edge, and remove the package", leaveEdge)
@@ -69,7 +68,8 @@ type host struct {
 
 // memberState is reported when a step fails.
 const memberState = `sudo ciao list nodes; sudo ciao list cncis; sudo ciao --admin list instances -o wide; sudo ciao edge list
-	sudo ciao --admin list events | tail -n 30; sudo docker ps -a`
+	sudo ciao --admin list events | tail -n 30; sudo docker ps -a
+	sudo ciao show ingress; sudo ciao --admin list routes`
 
 // compose returns a command for the project, with variables for its file.
 func compose(variables, words string) string {
@@ -107,7 +107,7 @@ func (h *host) upgrade() {
 	h.stillRun("the upgrade", before)
 
 	h.try("repeat edge create", createEdge)
-	h.try("repeat apply", as("blue")+"apply -f hello.yaml --wait")
+	h.try("repeat apply", as("blue")+"apply -f routed.yaml --wait")
 	h.try("repeat compose up", compose("", "up"))
 	h.stillRun("repeating the commands with the new release", before)
 
@@ -119,6 +119,7 @@ func (h *host) upgrade() {
 func (h *host) verify(when string) {
 	h.t.Helper()
 	h.expect("the service answers "+when, servicePort, "hello", "")
+	h.verifyRoute(when)
 	h.expect("the project's data is intact "+when, projectPort, h.data, "named/data", "image/data", "data")
 	for i := range h.guests {
 		h.expect(fmt.Sprintf("the member hosts guest-%d %s", i, when), edgePort+i, fmt.Sprint("guest-", i), "")
