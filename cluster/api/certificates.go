@@ -47,7 +47,7 @@ type Certificate struct {
 // RevokeCertificates selects users' certificates. Either all are revoked, or none.
 type RevokeCertificates struct {
 	Refs         []string `json:"refs,omitempty" maxItems:"1000" doc:"names or serial numbers"`
-	Tenant       string   `json:"tenant,omitempty" maxLength:"64" doc:"id or name; refs then match only this tenant's certificates"`
+	Tenant       string   `json:"tenant,omitempty" minLength:"1" maxLength:"64" doc:"id or name; refs then match only this tenant's certificates"`
 	All          bool     `json:"all,omitempty" doc:"revoke every certificate of a name, instead of refusing an ambiguous one"`
 	Certificates []string `json:"certificates,omitempty" maxItems:"1000" doc:"in PEM, without keys; the cluster needs no record of these"`
 	Force        bool     `json:"force,omitempty" doc:"allow revoking the caller's own certificate"`

@@ -39,6 +39,9 @@ func (m *Matching) Resolve(ctx huma.Context) []error {
 			lines = append(lines, value)
 		}
 	})
+	if len(lines) == 0 {
+		return nil
+	}
 	text := strings.Join(lines, ",")
 	tags, ok := entityTags(text)
 	if !ok {
@@ -55,9 +58,10 @@ func (m Matching) match() []controller.Tag { return m.tags }
 // 9110, sections 5.6.1 and 8.8.3).
 var listedTag = lazyregexp.New(`^[ \t]*(?:(W/)?"([^\x00-\x20"\x7f]*)")?[ \t]*(?:,|$)`)
 
-// entityTags reads a list of tags; it is empty for * and for none.
+// entityTags parses a list of tags, and returns none for *. An empty list is invalid, so that an
+// unset variable does not turn the check off.
 func entityTags(text string) (tags []controller.Tag, ok bool) {
-	if strings.Trim(text, " \t,") == "" || strings.TrimSpace(text) == "*" {
+	if strings.TrimSpace(text) == "*" {
 		return nil, true
 	}
 	for text != "" {
@@ -70,5 +74,5 @@ func entityTags(text string) (tags []controller.Tag, ok bool) {
 			tags = append(tags, controller.Tag(found[1]+found[2]))
 		}
 	}
-	return tags, true
+	return tags, len(tags) > 0
 }

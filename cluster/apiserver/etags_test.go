@@ -73,6 +73,7 @@ func TestIfMatch(t *testing.T) {
 				{"", http.StatusOK}, {"*", http.StatusOK}, {"TAG", http.StatusOK},
 				{other + ", TAG", http.StatusOK}, {"TAG," + other + ",", http.StatusOK}, {` , W/"x" ,"a,b",TAG`, http.StatusOK},
 				{`"x"`, http.StatusPreconditionFailed}, {other + ", " + read, http.StatusPreconditionFailed}, {"W/TAG", http.StatusPreconditionFailed},
+				{" ", http.StatusUnprocessableEntity}, {",", http.StatusUnprocessableEntity},
 				{"x", http.StatusUnprocessableEntity}, {"TAG TAG", http.StatusUnprocessableEntity}, {`TAG, "`, http.StatusUnprocessableEntity}, {"TAG, *", http.StatusUnprocessableEntity},
 			} {
 				_, now, _ := matching(t, a, "GET", test.path, "", "")

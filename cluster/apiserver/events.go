@@ -25,7 +25,7 @@ type listEvents struct {
 
 func (s *Server) registerEvents(to audiences) {
 	handle(s, to.tenants, operation("list-events", http.MethodGet, "/events", "List events", "events"), s.listEvents)
-	handle(s, to.operators, operation("clear-events", http.MethodDelete, "/events", "Delete the events of all tenants and nodes (operator)", "events"), s.clearEvents)
+	handle(s, to.tenants, operation("clear-events", http.MethodDelete, "/events", "Delete all events, or the named tenant's (operator)", "events"), s.clearEvents)
 	handle(s, to.operators, operation("clear-tenant-events", http.MethodDelete, "/tenants/{ref}/events", "Delete one tenant's events (operator)", "events"),
 		s.clearTenantEvents)
 }
@@ -59,8 +59,8 @@ func (s *Server) listEvents(ctx context.Context, in *listEvents) (api.List[api.E
 	return api.List[api.Event]{Items: list(found), Next: next}, err
 }
 
-func (s *Server) clearEvents(ctx context.Context, _ *struct{}) (api.Deleted, error) {
-	count, err := s.config.Controller.ClearEvents(ctx, controller.Operator)
+func (s *Server) clearEvents(ctx context.Context, _ *struct{ ForTenant }) (api.Deleted, error) {
+	count, err := s.config.Controller.ClearEvents(ctx, scopeOf(ctx))
 	return api.Deleted{Count: count}, err
 }
 

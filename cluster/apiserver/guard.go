@@ -58,6 +58,10 @@ func (s *Server) group(a huma.API, find scopeFinder, levels ...access.Level) hum
 	group.UseMiddleware(func(ctx huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
 		s.guard(ctx.Operation(), find, w, r, func(w http.ResponseWriter, r *http.Request) {
+			if err := refuseIgnored(ctx.Operation(), r); err != nil {
+				writeProblem(w, s.translate(r.Context(), err))
+				return
+			}
 			next(humago.NewContext(ctx.Operation(), r, w))
 		})
 	})

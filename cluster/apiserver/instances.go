@@ -23,16 +23,16 @@ type Chosen struct {
 	Node     string   `query:"node" maxLength:"64" doc:"id"`
 	Label    []string `query:"label,explode" maxItems:"16" doc:"KEY=VALUE, or KEY for the empty value; all of these"`
 	Search   string   `query:"search" maxLength:"256" doc:"words that must each occur, in any case, in the name, workload, a label (KEY=VALUE), an address or the id; a word needs 6 characters to match an id, and a colon to match an IPv6 address"`
+	Service  string   `query:"service" maxLength:"64" doc:"only the instances of this service: id or name"`
+	Job      string   `query:"job" maxLength:"64" doc:"only the instances of this job: id or name"`
 }
 
 type listInstances struct {
 	ForTenant
 	Page
 	Chosen
-	Service string `query:"service" maxLength:"64" doc:"only the instances of this service: id or name"`
-	Job     string `query:"job" maxLength:"64" doc:"only the instances of this job: id or name"`
-	Sort    string `query:"sort" maxLength:"64" doc:"name, state, workload, age, address, tenant or node; a leading - reverses the order. The default is name with search or offset, and otherwise the order of ids"`
-	Offset  int    `query:"offset" minimum:"0" maximum:"1000000000" doc:"number of items to skip"`
+	Sort   string `query:"sort" maxLength:"64" doc:"name, state, workload, age, address, tenant or node; a leading - reverses the order. The default is name with search or offset, and otherwise the order of ids"`
+	Offset int    `query:"offset" minimum:"0" maximum:"1000000000" doc:"number of items to skip"`
 }
 
 type deleteInstances struct {
@@ -92,12 +92,6 @@ func instanceRequestOf(body api.CreateInstances) controller.InstanceRequest {
 
 func (s *Server) listInstances(ctx context.Context, in *listInstances) (api.List[api.Instance], error) {
 	filter, err := s.filter(ctx, in.Chosen)
-	if err == nil {
-		filter.Service, err = ownerID(ctx, s, state.Services, in.Service)
-	}
-	if err == nil {
-		filter.Job, err = ownerID(ctx, s, state.Jobs, in.Job)
-	}
 	if err != nil {
 		return api.List[api.Instance]{}, err
 	}
@@ -164,7 +158,7 @@ func (s *Server) deleteInstances(ctx context.Context, in *deleteInstances) (api.
 	return api.Deleted{Count: len(deleted)}, err
 }
 
-// flags returns the filter as the flags of `ciao delete instance`.
+// flags returns the filter in the notation of flags, for the audit log.
 func (in Chosen) flags() string {
 	flags := []string{"--all"}
 	add := func(flag string, values ...string) {
@@ -179,6 +173,8 @@ func (in Chosen) flags() string {
 		add("--state", strings.Join(states, ","))
 	}
 	add("--workload", in.Workload)
+	add("--service", in.Service)
+	add("--job", in.Job)
 	add("--node", in.Node)
 	add("--label", in.Label...)
 	add("--search", strings.Fields(in.Search)...)
@@ -196,6 +192,12 @@ func (s *Server) filter(ctx context.Context, in Chosen) (filter controller.Insta
 			return filter, err
 		}
 		filter.Workload = workload.ID
+	}
+	if filter.Service, err = ownerID(ctx, s, state.Services, in.Service); err != nil {
+		return filter, err
+	}
+	if filter.Job, err = ownerID(ctx, s, state.Jobs, in.Job); err != nil {
+		return filter, err
 	}
 	filter.Labels, err = labels(in.Label)
 	return filter, err
@@ -226,6 +228,9 @@ func labels(texts []string) (map[string]string, error) {
 		key, value, _ := strings.Cut(text, "=")
 		if key == "" {
 			return nil, fmt.Errorf("label %q: %w: it must be KEY=VALUE", text, cluster.ErrInvalid)
+		}
+		if other, repeated := chosen[key]; repeated && other != value {
+			return nil, fmt.Errorf("label %q: %w: it is given two values, and nothing can have both; select one at a time", key, cluster.ErrInvalid)
 		}
 		chosen[key] = value
 	}

@@ -175,7 +175,10 @@ func (p prober) call(r route, ref, tenant string) (*http.Response, string) {
 	if body == "" && r.method != http.MethodGet && r.method != http.MethodDelete {
 		body = "{}"
 	}
-	query := "?tenant=" + tenant + queries[path.Base(r.path)]
+	query := "?" + queries[path.Base(r.path)]
+	if tenant != "" {
+		query += "&tenant=" + tenant
+	}
 	target := strings.Replace(strings.Replace(r.path, "{}", ref, 1), "{}", "1", 1) // a second parameter is a number
 	return p.send(r.method, api.Version+target+query, body)
 }

@@ -139,11 +139,15 @@ func New(config Config) *Server {
 		s.route(mux, "read-peer-blob", http.MethodGet, api.PeerBlobPath+"{digest}", config.Mirror.ServeHTTP)
 	}
 	// The rest is what huma serves by itself, and the responses to unknown paths and methods.
-	rest := s.protect(&huma.Operation{OperationID: "get-openapi", Method: http.MethodGet}, mux.ServeHTTP)
+	other := &huma.Operation{OperationID: "get-openapi", Method: http.MethodGet}
+	rest, collapsed := s.protect(other, mux.ServeHTTP), s.protect(other, s.refuseCollapsed)
 	s.handler = patiently(ownPagesOnly(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, pattern := mux.Handler(r); s.guarded[pattern] {
+		switch _, pattern := mux.Handler(r); {
+		case collapses(r):
+			collapsed(w, r)
+		case s.guarded[pattern]:
 			mux.ServeHTTP(w, r)
-		} else {
+		default:
 			rest(w, r)
 		}
 	})))

@@ -67,8 +67,11 @@ func (f InstanceFilter) ignoredBy(found []api.Instance) bool {
 	return len(found) > 0 && (f.Service != "" && found[0].Service == "" || f.Job != "" && found[0].Job == "")
 }
 
-// checkDeletion refuses the filters that a deletion would ignore.
-func (f InstanceFilter) checkDeletion() error {
+// checkDeletion refuses the filters that a controller of release 0.4 or earlier would ignore.
+func (f InstanceFilter) checkDeletion(search string) error {
+	if slices.Contains(f.Labels, "") || search != "" && strings.TrimSpace(search) == "" {
+		return failed(cluster.ErrInvalid, "a label or the search is empty; give it a value, or omit it")
+	}
 	if f.Service != "" || f.Job != "" {
 		return failed(cluster.ErrInvalid, "instances cannot be deleted by service or job; scale the service, or delete the service or job")
 	}
@@ -105,9 +108,10 @@ func (c *Client) DeleteInstance(ctx context.Context, ref string) (api.Instance, 
 	return exchange[api.Instance](ctx, c, http.MethodDelete, "instances/"+url.PathEscape(ref), nil, nil)
 }
 
-// DeleteInstances deletes all chosen instances of the tenant and says how many.
+// DeleteInstances deletes the tenant's matching instances, and returns their number. The zero
+// filter matches all of them.
 func (c *Client) DeleteInstances(ctx context.Context, filter InstanceFilter) (int, error) {
-	if err := filter.checkDeletion(); err != nil {
+	if err := filter.checkDeletion(""); err != nil {
 		return 0, err
 	}
 	deleted, err := exchange[api.Deleted](ctx, c, http.MethodDelete, "instances", filter.values(), nil)
@@ -259,6 +263,6 @@ func (c *Client) ClearTenantEvents(ctx context.Context, tenant string) (int, err
 
 // ClearEvents deletes all events, whichever tenant the client acts for, and returns their number.
 func (c *Client) ClearEvents(ctx context.Context) (int, error) {
-	deleted, err := exchange[api.Deleted](ctx, c, http.MethodDelete, "events", nil, nil)
+	deleted, err := exchange[api.Deleted](ctx, c.ForTenant(""), http.MethodDelete, "events", nil, nil)
 	return deleted.Count, err
 }

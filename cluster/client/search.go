@@ -40,7 +40,7 @@ func (c *Client) SearchInstances(ctx context.Context, filter InstanceFilter, q Q
 // DeleteMatchingInstances deletes the tenant's instances that SearchInstances finds with the same
 // filter and search, and returns their number.
 func (c *Client) DeleteMatchingInstances(ctx context.Context, filter InstanceFilter, search string) (int, error) {
-	if err := filter.checkDeletion(); err != nil {
+	if err := filter.checkDeletion(search); err != nil {
 		return 0, err
 	}
 	if search == "" {

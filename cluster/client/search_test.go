@@ -30,6 +30,10 @@ func TestSearchIsRefusedByAnOlderController(t *testing.T) {
 		_, err = c.DeleteMatchingInstances(t.Context(), client.InstanceFilter{State: state}, "web")
 		wants(t, err, cluster.ErrInvalid, "too old to search")
 	}
+	_, err = c.DeleteMatchingInstances(t.Context(), client.InstanceFilter{}, " ")
+	wants(t, err, cluster.ErrInvalid, "is empty")
+	_, err = c.DeleteInstances(t.Context(), client.InstanceFilter{Labels: []string{"", "env=test"}})
+	wants(t, err, cluster.ErrInvalid, "is empty")
 }
 
 // `ciao web` begins with this call.
