@@ -13,6 +13,7 @@ import (
 
 // hints complete the values of flags, and help people who know Lima, Multipass, Vagrant or Docker.
 var hints = terminal.Hints{
+	Selectors: []string{"resume"},
 	Values: map[string]cli.BashCompleteFunc{
 		"accel": terminal.Words(accelerators...), "image": terminal.Words("auto", "build", "download"),
 		"network": func(run *cli.Context) { new(command).complete(run, (*instance.Manager).Networks) },

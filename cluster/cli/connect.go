@@ -5,8 +5,6 @@ import (
 	"net"
 	"os"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -64,12 +62,3 @@ const (
 	DefaultConfig = host.DefaultConfig
 	EnvConfig     = host.EnvConfig
 )
-
-// refuseEmptyTenant guards commands that delete or revoke in bulk. An unset shell variable in
-// --tenant would select the default tenant, or all tenants.
-func refuseEmptyTenant(run *cli.Context) error {
-	if !run.IsSet("tenant") {
-		return nil
-	}
-	return terminal.NotEmpty("tenant")(run, run.String("tenant"))
-}

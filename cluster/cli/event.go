@@ -114,7 +114,6 @@ func (s *session) deleteEvents() *cli.Command {
 	return &cli.Command{
 		Name: "events", Usage: "Delete all events, or with --tenant that tenant's (operator)",
 		UsageText: "  ciao delete events\n  ciao delete events --tenant blue",
-		Before:    refuseEmptyTenant,
 		Action: s.operator(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
 			var n int
 			// Only the flag counts, not the default tenant of the environment or the context.

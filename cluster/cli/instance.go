@@ -190,11 +190,10 @@ func (s *session) deleteInstance() *cli.Command {
 		BashComplete: s.completeAll(instances),
 		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag, s.purgeFlag()}, filters),
 		Action: func(run *cli.Context) error {
-			if err := refuseEmptyTenant(run); all && err != nil {
-				return err
-			}
-			if err := checkDeleteFilters(run, filters, map[string][]string{"label": filter.Labels, "search": words}, all); err != nil {
-				return err
+			for _, flag := range filters {
+				if name := flag.Names()[0]; run.IsSet(name) && !all {
+					return terminal.Usage("--%s needs --all", name)
+				}
 			}
 			return s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 				var deleting []api.Instance
@@ -219,26 +218,6 @@ func (s *session) deleteInstance() *cli.Command {
 			})(run)
 		},
 	}
-}
-
-// checkDeleteFilters refuses a filter without --all, and an empty one: an unset shell variable, in
-// place of a name or of a filter's value, must not widen a deletion.
-func checkDeleteFilters(run *cli.Context, filters []cli.Flag, repeated map[string][]string, all bool) error {
-	for _, flag := range filters {
-		name := flag.Names()[0]
-		values, ok := repeated[name]
-		if !ok {
-			values = []string{run.String(name)}
-		}
-		switch {
-		case !run.IsSet(name):
-		case !all:
-			return terminal.Usage("--%s needs --all", name)
-		case slices.ContainsFunc(values, func(value string) bool { return strings.TrimSpace(value) == "" }):
-			return terminal.Usage("--%s is empty; give it a value, or omit it", name)
-		}
-	}
-	return nil
 }
 
 func deleteNamed(ctx context.Context, c *client.Client, names []string) ([]api.Instance, error) {

@@ -26,6 +26,11 @@ func (s *session) hints() terminal.Hints {
 		"volume --description": "a telling --name: volumes have no description",
 	}}
 	addComposeHints(hints.Flags)
+	hints.Selectors = []string{
+		"controller", "cert", "tenant", "project-directory",
+		"instance", "service", "workload", "volume", "snapshot", "node", "user", "from", "part", "to",
+		"label", "state", "status", "filter", "search", "severity", "result",
+	}
 	return hints
 }
 

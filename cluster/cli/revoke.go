@@ -47,9 +47,6 @@ controller, including those of daemons.`,
 			},
 			BashComplete: s.completeAll(certificates),
 			Action: func(run *cli.Context) error {
-				if err := refuseEmptyTenant(run); request.All && err != nil {
-					return err
-				}
 				args := run.Args().Slice()
 				name := slices.IndexFunc(args, func(arg string) bool { return !isCertificateFile(arg) && !serialNumber.MatchString(arg) })
 				switch {

@@ -34,7 +34,9 @@ func TestInstanceQueries(t *testing.T) {
 	refuses(t, 2, []string{"list", "instances", "--sort", "colour"}, "name, state, workload")
 
 	refuses(t, 2, []string{"delete", "instance", "--all", "--search", " "}, "--search is empty")
-	refuses(t, 2, []string{"delete", "instance", "--all", "--label", ""}, "--label is empty")
+	for _, flag := range []string{"--label", "--state", "--node", "--workload", "--controller"} {
+		refuses(t, 2, []string{"delete", "instance", "--all", flag, ""}, flag+" is empty")
+	}
 	refuses(t, 2, []string{"--tenant", "", "delete", "instance", "--all"}, "--tenant is empty")
 	refuses(t, 2, []string{"delete", "instance", "db", "--state", "failed"}, "needs --all")
 	works(t, "delete", "instance", "--all", "--search", "nothing", "--search", "db")

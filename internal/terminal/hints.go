@@ -19,6 +19,9 @@ type Hints struct {
 	// Flags are flags of other tools and what to use here, all with their hyphens. A key such as
 	// "exec -w" is for that command alone, and goes first.
 	Flags map[string]string
+	// Selectors are the long names of the flags that select what a command acts on. All commands
+	// refuse an empty value for them, which would select everything or a default.
+	Selectors []string
 	// Verbatim reports whether all that follows a command's first arguments is an argument too,
 	// even if it looks like a flag. command includes the program's name.
 	Verbatim func(command string, arguments []string) bool

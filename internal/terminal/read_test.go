@@ -119,6 +119,25 @@ func TestLastValueCounts(t *testing.T) {
 	}
 }
 
+func TestEmptyValuesAreNotOmittedOnes(t *testing.T) {
+	for typed, says := range map[string]string{
+		"--tenant,,quit":       "--tenant is empty",
+		"quit,--tenant= ":      "--tenant is empty",
+		"list,nodes,-l,,-l,a":  "--label is empty",
+		"apply,a,":             "argument 2 is empty",
+		"apply,--,":            "argument 1 is empty",
+		"run,,--,reboot":       "argument 1 is empty",
+		"run,vm,--,echo,":      "",
+		"exec,web,echo,":       "",
+		"list,nodes,--output,": "",
+	} {
+		code, out, problems := runTool(t, Hints{Selectors: []string{"tenant", "label"}}, strings.Split(typed, ",")...)
+		if refused := code == ExitUsage && out == ""; refused != (says != "") || !strings.Contains(problems, says) {
+			t.Errorf("%s: exit code %d, %q, %q; want %q", typed, code, out, problems, says)
+		}
+	}
+}
+
 func TestSkipFlagParsing(t *testing.T) {
 	var got []string
 	app := &cli.App{Name: "tool", Commands: []*cli.Command{{

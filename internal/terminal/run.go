@@ -124,6 +124,9 @@ func (p *program) run(ctx context.Context, args []string) error {
 	if err := l.refuseKeysAsPaths(words); err != nil {
 		return err
 	}
+	if err := l.refuseEmpty(); err != nil {
+		return err
+	}
 	for _, name := range l.repeated() {
 		fmt.Fprintf(p.app.ErrWriter, "%s: warning: %s is given more than once; the last value counts\n", p.app.Name, name)
 	}

@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,9 +51,33 @@ func (l *line) typeset(word string) (flag string) {
 // value, which usually comes from an unset variable.
 func NotEmpty(flag string) func(*cli.Context, string) error {
 	return func(_ *cli.Context, value string) error {
-		if value == "" {
+		if strings.TrimSpace(value) == "" {
 			return Usage("--%s is empty; give it a value, or omit it", flag)
 		}
 		return nil
 	}
+}
+
+// refuseEmpty refuses an empty selector or optional argument. It usually comes from an unset
+// variable, and the command would treat it as omitted.
+func (l *line) refuseEmpty() error {
+	for _, g := range l.flags {
+		if name := l.meant(g).Names()[0]; g.hasValue && slices.Contains(l.program.hints.Selectors, name) {
+			if err := NotEmpty(name)(nil, g.value); err != nil {
+				return err
+			}
+		}
+	}
+	own, runs := l.own()
+	words := l.words
+	if !runs {
+		words = slices.Concat(words, l.behind)
+	}
+	if at := slices.Index(words, ""); at >= 0 && len(own) > 0 {
+		// An ARGUMENT is passed to another program.
+		if a := own[min(at, len(own)-1)]; a.optional && a.name != "ARGUMENT" {
+			return Usage("argument %d is empty; use: %s", at+1, l.usage())
+		}
+	}
+	return nil
 }
