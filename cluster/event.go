@@ -23,6 +23,17 @@ type Event struct {
 	Service  string    `json:"service,omitempty"` // id; also on the events of its instances
 	Reason   string    `json:"reason"`            // one CamelCase word for programs, such as StartFailed
 	Message  string    `json:"message"`           // one sentence for people
+
+	Summary string `json:"summary,omitempty" doc:"the message without the details that may quote a program, if it can have such details"`
+}
+
+// WithDetail returns the event with a detail that may quote a program, and may be empty. Its
+// message so far becomes the summary, which is all that viewers see.
+func (e Event) WithDetail(detail string) Event {
+	if e.Summary = e.Message; detail != "" {
+		e.Message += ": " + detail
+	}
+	return e
 }
 
 // InstanceStatistics is a sample of what one instance uses; -1 is unknown. Samples never reach the

@@ -49,8 +49,9 @@ type Instance struct {
 	// Addresses
 	FirstPort uint16 `json:"first_port,omitempty"`
 	// why it is in its state, for the user
-	Reason string `json:"reason,omitempty"`
-	Cause  Cause  `json:"cause,omitempty"` // of Reason; read it with Why
+	Reason  string `json:"reason,omitempty"`
+	Cause   Cause  `json:"cause,omitempty"`   // of Reason; read it with Why
+	Summary string `json:"summary,omitempty"` // of Reason, for viewers; it never quotes a program
 	// the last nodes that could not start it, since it was last asked to start
 	Refusals []Refusal `json:"refusals,omitempty"`
 	ExitCode *int      `json:"exit_code,omitempty"`

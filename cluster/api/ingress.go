@@ -118,6 +118,8 @@ type RouteStep struct {
 	Name   string `json:"name" doc:"ingress, route, domain, dns, certificate or instances"`
 	Passes bool   `json:"passes"`
 	Detail string `json:"detail" doc:"what was found, with the remedy if it does not pass"`
+
+	Cause cluster.Cause `json:"cause,omitempty" doc:"classifies a problem, as in a route"`
 }
 
 // Requests are the newest requests of a service's routes. Each ingress node keeps a few in memory.

@@ -24,6 +24,7 @@ type Service struct {
 	Leaving     int                    `json:"leaving,omitempty" doc:"number of instances that it no longer wants, and that may still run"`
 	State       ServiceState           `json:"state" doc:"ready, degraded, waiting, updating, rolling-back, paused, failed, ended or deleting"`
 	Reason      string                 `json:"reason" doc:"what it waits for, or why its last update failed"`
+	Summary     string                 `json:"summary,omitempty" doc:"what viewers see of the reason; it never quotes a program"`
 	Address     netip.Addr             `json:"address" doc:"virtual address in its tenant's network"`
 	ExternalIPs []netip.Addr           `json:"external_ips" nullable:"false"`
 	Ports       []PublishedPort        `json:"ports" nullable:"false" doc:"endpoints of its published ports"`

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -192,21 +191,15 @@ func (s *Server) backupOf(b cluster.Backup) api.Backup {
 
 // redactRepository hides text that may quote a hook's output, a file name or a workload.
 func redactRepository(r api.Repository) api.Repository {
-	redact := func(missed string) string {
-		if subject, reason, found := strings.Cut(missed, ": "); found {
-			return subject + ": " + redactReason(reason)
-		}
-		return missed
-	}
 	for _, run := range []*cluster.BackupRun{&r.Run, &r.Previous} {
-		run.Missed = each(run.Missed, redact)
+		run.Missed = each(run.Missed, hidden)
 	}
-	r.Warnings, r.Attention = each(r.Warnings, redactReason), redactConcern(r.Attention)
+	r.Warnings, r.Attention = each(r.Warnings, hidden), redactConcern(r.Attention)
 	return r
 }
 
 func redactBackup(b api.Backup) api.Backup {
-	b.Reason, b.Warnings = redactReason(b.Reason), each(b.Warnings, redactReason)
+	b.Reason, b.Warnings = hidden(b.Reason), each(b.Warnings, hidden)
 	return b
 }
 

@@ -19,6 +19,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 	outage, concern := cases.Outage(i), s.survey().Instance(i)
 	if outage != "" && state.Runs(i) && i.Reason == "" {
 		i.Reason = "it has no gateway or DNS: " + outage
+		i.Summary = i.Reason
 	}
 	return api.Instance{
 		Resize: resizeOf(i.Resize),
@@ -29,7 +30,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		ID:      i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),
 		Network: i.Network, DNSName: i.DNSName, SecurityGroups: i.Spec.SecurityGroups,
-		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Cause: i.Why(), Explanation: i.Explanation,
+		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Summary: summaryOf(i), Cause: i.Why(), Explanation: i.Explanation,
 		Refusals: list(i.Refusals), ExitCode: i.ExitCode, Restarts: i.Restarts,
 		Ready: i.Ready(), Unready: i.Unready(), Health: healthOf(i),
 		Service: cases.ServiceName(i.Service), Revision: i.Revision, Job: cases.JobName(i.Job), Run: i.Run,

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -118,17 +117,11 @@ func (s *Server) jobOf(row cluster.Job) api.Job {
 	return j
 }
 
-// redactJob hides what the reasons of runs quote of their instances.
+// redactJob hides the reasons of runs, which may quote their instances.
 func redactJob(j api.Job) api.Job {
-	redact := func(reason string) string {
-		if what, quoted, found := strings.Cut(reason, ": "); found && strings.HasPrefix(what, "instance ") {
-			return what + ": " + redactReason(quoted)
-		}
-		return reason
-	}
-	j.Reason, j.Attention = redact(j.Reason), redactConcern(j.Attention)
+	j.Reason, j.Attention = hidden(j.Reason), redactConcern(j.Attention)
 	j.Runs = each(j.Runs, func(run cluster.Run) cluster.Run {
-		run.Reason = redact(run.Reason)
+		run.Reason = summarized(run.Reason, exitSummary(run.ExitCode))
 		return run
 	})
 	return j

@@ -72,7 +72,7 @@ func redactMove(ctx context.Context, m api.Move) api.Move {
 		m.Reason, m.Attention = "(only operators see the reason)", nil
 	}
 	if restricted(ctx) {
-		m.Warnings = each(m.Warnings, redactReason)
+		m.Warnings = each(m.Warnings, hidden)
 	}
 	return m
 }

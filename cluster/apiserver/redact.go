@@ -1,16 +1,17 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // restricted reports whether the response to a call must leave out what may hold passwords.
@@ -125,47 +126,74 @@ func redactWorkload(w api.Workload) api.Workload {
 	return w
 }
 
+// summarized returns the summary in place of a text that may quote a program or a workload, and
+// marks the omission. The text is never parsed, because runtimes can put anything into an error.
+func summarized(text, summary string) string {
+	if text == "" || text == summary {
+		return text
+	}
+	return strings.TrimSpace(summary + " " + api.Hidden)
+}
+
+// hidden replaces a text that has no summary.
+func hidden(text string) string { return summarized(text, "") }
+
+// summaryOf returns what viewers may know of an instance's reason.
+func summaryOf(i cluster.Instance) string {
+	switch {
+	case i.Reason == "":
+		return ""
+	case i.Cause.OfPull(): // not Why, which guesses from the wording of older reasons
+		return i.Reason
+	}
+	return cmp.Or(i.Summary, exitSummary(i.ExitCode))
+}
+
+func exitSummary(code *int) string {
+	if code == nil {
+		return ""
+	}
+	return "exited with code " + strconv.Itoa(*code)
+}
+
 func redactInstance(i api.Instance) api.Instance {
-	i.Reason, i.Attention = redactReason(i.Reason), redactConcern(i.Attention)
+	concern, reason := redactConcern(i.Attention), summarized(i.Reason, i.Summary)
+	if concern != nil && i.Attention.Detail == i.Reason {
+		concern.Detail = reason
+	}
+	i.Reason, i.Attention = reason, concern
 	i.Refusals = each(i.Refusals, func(r cluster.Refusal) cluster.Refusal {
-		r.Reason = redactReason(r.Reason)
+		r.Reason = hidden(r.Reason)
 		return r
 	})
 	return i
 }
 
-// harmlessEvents are the events of instances whose text after a colon is not the instance's reason.
-var harmlessEvents = []string{"Placed", "Impaired", "Unready", "Ready", "VolumeNotAttached", "VolumeNotDetached", "MappingFailed", "UnmappingFailed", "GatewayLost", "StandInRemoved"}
+// openEvents are the kinds of a tenant's events whose messages never quote a program or a workload.
+// Of all other kinds, including new ones, viewers see only the summary.
+var openEvents = strings.Fields(`
+	Created Placed Started Returned Ready Unready Deleted Replacing Replaced
+	FailedOver InstanceKept Resized QuotaRefused WorkloadDeleted ImageDeleted
+	Moved MovedBack MoveDone MoveCancelled FoundMoved
+	ServiceCreated ServiceScaled ServiceUpdating ServiceUpdated ServiceResumed ServiceRolledBack
+	ServiceBlocked ServiceDeleted PortsKept NotPublished AliasesUnresolved
+	RunStarted RunStopped RunSucceeded ScheduleRewound JobAbandoned JobDeleted
+	VolumeAttached VolumeNotAttached VolumeDetached VolumeNotDetached VolumeGrown VolumeFailed
+	VolumeLost VolumeRecovered VolumeDeleted DataKept DataPurged DataDiscarded DataLost StartedEmpty
+	SnapshotTaken SnapshotLost SnapshotRecovered SnapshotDeleted Restoring Restored
+	RepositoryCreated RepositoryUpdated RepositoryVerified RepositoryFailing RepositoryDamaged
+	RepositoryTakenOver RepositoryYielded RepositoryDeleted
+	BackupSucceeded BackupsUnreadable BackupsVanished
+	Mapped MappingFailed Unmapped UnmappingFailed DomainActive HostReserved HostCertificateIssued
+	GatewayLost GatewayRestored StandInCreated StandInPromoted StandInRemoved
+	SecurityGroupCreated SecurityGroupChanged SecurityGroupAttached SecurityGroupDetached
+	SecurityGroupDeleted SecurityGroupsUnenforced
+	SecretCreated SecretRotated SecretDeleted LoginCreated LoginReplaced
+	CertificateIssued CertificateRevoked`)
 
 func redactEvent(e api.Event) api.Event {
-	quotesHook := e.Reason == "SnapshotFailed" || e.Reason == "RestoreFailed"
-	if e.Instance == "" && !quotesHook || slices.Contains(harmlessEvents, e.Reason) {
-		return e
-	}
-	if what, reason, found := strings.Cut(e.Message, ": "); found {
-		e.Message = what + ": " + redactReason(reason)
+	if !slices.Contains(openEvents, e.Reason) {
+		e.Message = summarized(e.Message, e.Summary)
 	}
 	return e
-}
-
-// harmlessReason matches the beginnings of reasons that are known to quote neither a workload nor a
-// program's output. It is an allow list, because runtimes can put anything into their errors.
-var harmlessReason = lazyregexp.New(`^(?:` + strings.Join([]string{
-	`(?:no node |node \S+ (?:has|is) |the version of node |its CNCI |it has no (?:CNCI|gateway or DNS)|the agent of its CNCI ).*`,
-	`waits (?:for|until) [^:]*`,
-	`(?:retrying; last attempt: )?(?:[a-z]+: )?image \S+: .*`,
-	`(?:exited with code|ended by signal) \d+(?:; a child process was killed [a-z ]+)?(?:; starts again [a-z0-9. ]+)?`,
-	`(?:out of memory: |killed after the grace time |it hit its process limit |it ended|the guest|the machine |the Docker Engine or |its shim |QEMU (?:was|and|reported) )[^:]*`,
-}, "|") + `)`)
-
-// redactReason keeps the harmless beginning of an instance's reason, and marks what it cuts.
-func redactReason(reason string) string {
-	kept, _, _ := strings.Cut(reason, "; the last node said: ")
-	switch kept = harmlessReason.FindString(kept); kept {
-	case reason:
-		return reason
-	case "":
-		return api.Hidden
-	}
-	return kept + " " + api.Hidden
 }

@@ -1,42 +1,58 @@
 package apiserver
 
 import (
-	"fmt"
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
-func TestViewersReadOnlyHarmlessReasons(t *testing.T) {
-	for _, reason := range []string{
-		"",
-		"no node could take 4 vCPUs and 64 GiB of memory even if it were empty: 3 without enough free memory",
-		"image nginx:9: pull: not found: manifest unknown",
-		"its CNCI is starting",
-		driver.ExitReason(1, false) + "; starts again in 10s",
-		driver.ExitReason(1, true),
-		driver.ExitReason(driver.KilledCode, true),
-		driver.PidsLimitReason(64),
-	} {
-		if got := redactReason(reason); got != reason {
-			t.Errorf("%q became %q", reason, got)
+// These rows have no summaries, like those that earlier releases stored.
+func TestRedactionDoesNotDependOnWording(t *testing.T) {
+	for _, text := range []string{"hunter2", "hunter2: failed", "failed: hunter2", "no node hunter2", "waits for hunter2", "image x: pull: hunter2"} {
+		concern, texts := &cluster.Concern{Detail: text}, []string{text}
+		summary := summaryOf(cluster.Instance{State: cluster.Failed, Reason: text})
+		for _, shown := range []any{
+			redactInstance(api.Instance{Reason: text, Summary: summary, Attention: concern, Refusals: []cluster.Refusal{{Reason: text}}}),
+			redactService(api.Service{Reason: text, Attention: concern, Failure: &api.ServiceFailure{Reason: text}}),
+			redactJob(api.Job{Reason: text, Attention: concern, Runs: []cluster.Run{{Reason: text}}}),
+			redactRoute(api.Route{Cause: cluster.CauseCA, Reason: text}),
+			redactRouteExplanation(api.RouteExplanation{Steps: []api.RouteStep{{Cause: cluster.CauseNoIngress, Detail: text}}}),
+			redactSnapshot(api.Snapshot{State: cluster.CopyFailed, Reason: text, Warnings: texts}),
+			redactRestore(api.Restore{Reason: text}),
+			redactBackup(api.Backup{Reason: text, Warnings: texts}),
+			redactRepository(api.Repository{Run: cluster.BackupRun{Missed: texts}, Warnings: texts}),
+			redactEvent(api.Event{Reason: "Failed", Instance: "web", Message: text}),
+			redactEvent(api.Event{Reason: "SnapshotFailed", Message: text}),
+			redactEvent(api.Event{Reason: "RestoreFailed", Message: text}),
+			redactEvent(api.Event{Reason: "HostCertificateFailed", Message: text}),
+			redactEvent(api.Event{Reason: "OfALaterRelease", Message: text}),
+		} {
+			if data, _ := json.Marshal(shown); strings.Contains(string(data), "hunter2") || !strings.Contains(string(data), api.Hidden) {
+				t.Errorf("a viewer reads the %T %s", shown, data)
+			}
 		}
 	}
-	for reason, kept := range map[string]string{
-		`its image has no program "mysql -psecret"; correct the workload's command or entrypoint`: "",
-		"instance db: not found: there is no command secret in /secret/bin":                       "",
-		"retrying; last attempt: OCI runtime create failed: secret":                               "",
-		"exited with code 127: sh: secret: not found":                                             "exited with code 127 ",
-		"no node can take it now: 1 having just refused it; the last node said: secret":           "no node can take it now: 1 having just refused it ",
-		`waits for a node that has room for all of group "g": secret`:                             `waits for a node that has room for all of group "g" `,
+}
+
+func TestViewersReadSummaries(t *testing.T) {
+	for want, i := range map[string]cluster.Instance{
+		"":                                   {ExitCode: new(0)},
+		"manifest unknown":                   {Reason: "manifest unknown", Cause: cluster.CausePull},
+		"exited with code 1":                 {Reason: "exited with code 1", ExitCode: new(1)},
+		"exited with code 127 " + api.Hidden: {Reason: "sh: hunter2: not found", ExitCode: new(127)},
+		"no room " + api.Hidden:              {Reason: "no room; the last node said: hunter2", Summary: "no room"},
 	} {
-		if got := redactReason(reason); got != kept+api.Hidden {
-			t.Errorf("%q became %q", reason, got)
+		if got := redactInstance(api.Instance{Reason: i.Reason, Summary: summaryOf(i)}).Reason; got != want {
+			t.Errorf("%q became %q, want %q", i.Reason, got, want)
 		}
+	}
+	event := api.Event{Reason: "Failed", Message: "Instance web failed"}.WithDetail("hunter2")
+	if got := redactEvent(event).Message; got != "Instance web failed "+api.Hidden {
+		t.Errorf("%q became %q", event.Message, got)
 	}
 }
 
@@ -71,19 +87,5 @@ func TestHooksAreRedacted(t *testing.T) {
 	w.Snapshot = &cluster.SnapshotOptions{Before: []string{"mysqldump", "-psecret"}}
 	if got := redactWorkload(w).Snapshot; len(got.Before) != 1 || got.Before[0] != api.Hidden || got.After != nil || len(w.Snapshot.Before) != 2 {
 		t.Errorf("a viewer sees %+v of %+v", got, w.Snapshot)
-	}
-}
-
-func TestViewersDoNotReadTheOutputOfHooks(t *testing.T) {
-	const reason = "snapshot.before failed: the password is hunter2"
-	for _, shown := range []any{
-		redactSnapshot(api.Snapshot{State: "failed", Reason: reason, Warnings: []string{reason}}),
-		redactRestore(api.Restore{State: "failed", Reason: reason}),
-		redactEvent(api.Event{Reason: "SnapshotFailed", Message: "Snapshot s has failed: " + reason}),
-		redactEvent(api.Event{Reason: "RestoreFailed", Message: "The restore of volume v has failed: " + reason}),
-	} {
-		if text := fmt.Sprint(shown); strings.Contains(text, "hunter2") {
-			t.Errorf("a viewer reads %s", text)
-		}
 	}
 }

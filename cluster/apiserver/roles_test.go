@@ -404,6 +404,18 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 	}
 }
 
+func TestViewersReadWhyNoNodeTakesAnInstance(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	ctx, owner, viewer := t.Context(), a.Client(a.Tenant(apiservertest.Blue)), a.As(cluster.RoleViewer, apiservertest.Blue)
+	workload := sleeper("web")
+	workload.Requirements.Hostname = "absent"
+	sure(owner.CreateWorkload(ctx, workload))(t)
+	sure(owner.CreateInstances(ctx, api.CreateInstances{Workload: "web", Name: "web"}))(t)
+	a.Until("the viewer reads the scheduler's reason", func() bool {
+		return strings.HasPrefix(sure(viewer.Instance(ctx, "web"))(t).Reason, "no node ")
+	})
+}
+
 func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 	a := apiservertest.NewCluster(t)
 	routes := routesOf(t, a)

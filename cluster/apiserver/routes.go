@@ -111,29 +111,23 @@ func routeOf(status route.Status) api.Route {
 	return shown
 }
 
-// hideQuote cuts a route's reason where it may quote a node, a CA or the operator's DNS hook.
-func hideQuote(reason string) string {
-	if what, _, quotes := strings.Cut(reason, ": "); quotes {
-		return what + ": " + api.Hidden
-	}
-	return reason
+// routeSummaries replace the reasons that may quote a node, a CA or the operator's DNS hook.
+var routeSummaries = map[cluster.Cause]string{
+	cluster.CauseNoIngress: "the ingress needs an operator's attention",
+	cluster.CauseCA:        "its certificate cannot be ordered",
 }
 
-func quotesProgram(cause cluster.Cause) bool {
-	return cause == cluster.CauseNoIngress || cause == cluster.CauseCA
+func redactRouteReason(cause cluster.Cause, reason string) string {
+	return summarized(reason, cmp.Or(routeSummaries[cause], reason))
 }
 
 func redactRouteConcern(c cluster.Concern) cluster.Concern {
-	if quotesProgram(c.Cause) {
-		c.Detail = hideQuote(c.Detail)
-	}
+	c.Detail = redactRouteReason(c.Cause, c.Detail)
 	return c
 }
 
 func redactRoute(r api.Route) api.Route {
-	if quotesProgram(r.Cause) {
-		r.Reason = hideQuote(r.Reason)
-	}
+	r.Reason = redactRouteReason(r.Cause, r.Reason)
 	if r.Attention != nil {
 		r.Attention = new(redactRouteConcern(*r.Attention))
 	}
@@ -141,14 +135,11 @@ func redactRoute(r api.Route) api.Route {
 }
 
 func redactRouteExplanation(e api.RouteExplanation) api.RouteExplanation {
-	ordered := e.Route != nil && e.Route.Certificate == ""
 	if e.Route != nil {
 		e.Route = new(redactRoute(*e.Route))
 	}
 	e.Steps = each(e.Steps, func(step api.RouteStep) api.RouteStep {
-		if step.Name == "ingress" || step.Name == "certificate" && ordered {
-			step.Detail = hideQuote(step.Detail)
-		}
+		step.Detail = redactRouteReason(step.Cause, step.Detail)
 		return step
 	})
 	return e

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -174,6 +173,7 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		Leaving:     status.Leaving,
 		State:       serviceStateOf(row, status),
 		Reason:      status.Reason,
+		Summary:     status.Summary,
 		Address:     row.Address,
 		ExternalIPs: list(cases.ServiceAddresses(row.ID)),
 		Ports:       portsOf(cases.ServicePorts(row)),
@@ -223,16 +223,10 @@ func serviceStateOf(row cluster.Service, status service.Status) api.ServiceState
 }
 
 func redactService(s api.Service) api.Service {
-	redact := func(reason string) string {
-		if what, quote, found := strings.Cut(reason, ": "); found {
-			return what + ": " + redactReason(quote)
-		}
-		return reason
-	}
 	s.Attention = redactConcern(s.Attention)
-	if s.Reason = redact(s.Reason); s.Failure != nil {
+	if s.Reason = summarized(s.Reason, s.Summary); s.Failure != nil {
 		s.Failure = new(*s.Failure)
-		s.Failure.Reason = redact(s.Failure.Reason)
+		s.Failure.Reason = summarized(s.Failure.Reason, cmp.Or(s.Failure.Instance, s.Failure.Service)+" has failed")
 	}
 	s.LastFailure = redactFailure(s.LastFailure)
 	return s

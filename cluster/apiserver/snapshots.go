@@ -145,14 +145,14 @@ func (s *Server) whileRestoring(v cluster.Volume) cluster.Volume {
 // redactSnapshot hides the output of a failed hook.
 func redactSnapshot(s api.Snapshot) api.Snapshot {
 	if s.State == cluster.CopyFailed {
-		s.Reason = redactReason(s.Reason)
+		s.Reason = hidden(s.Reason)
 	}
-	s.Warnings, s.Attention = each(s.Warnings, redactReason), redactConcern(s.Attention)
+	s.Warnings, s.Attention = each(s.Warnings, hidden), redactConcern(s.Attention)
 	return s
 }
 
 // redactRestore hides the reason of a failure, which may quote that of a snapshot or an instance.
 func redactRestore(r api.Restore) api.Restore {
-	r.Reason, r.Attention = redactReason(r.Reason), redactConcern(r.Attention)
+	r.Reason, r.Attention = hidden(r.Reason), redactConcern(r.Attention)
 	return r
 }

@@ -84,7 +84,7 @@ func redactConcern(c *cluster.Concern) *cluster.Concern {
 	}
 	shown := *c
 	if c.Cause != cluster.CauseCheck && c.Cause != cluster.CauseUnreachable {
-		shown.Detail = redactReason(c.Detail)
+		shown.Detail = hidden(c.Detail)
 	}
 	shown.Next = attention.ForViewer(c.Next)
 	return &shown

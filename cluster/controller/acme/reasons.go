@@ -117,8 +117,8 @@ func failedEvent(c cluster.HostCertificate, reason string) cluster.Event {
 	if c.Chain != "" {
 		verb = "renew"
 	}
-	message := fmt.Sprintf("cannot %s the certificate of %s: %s", verb, c.Name, reason)
-	return cluster.Event{Severity: cluster.Warning, Tenant: c.Tenant, Reason: "HostCertificateFailed", Message: message}
+	message := fmt.Sprintf("cannot %s the certificate of %s", verb, c.Name)
+	return cluster.Event{Severity: cluster.Warning, Tenant: c.Tenant, Reason: "HostCertificateFailed", Message: message}.WithDetail(reason)
 }
 
 // operatorEvent has no tenant, so only operators see it.

@@ -272,13 +272,15 @@ func (s situation) finish(r cluster.Repository, missed []string) step {
 	}
 	slices.Sort(missed)
 	run.Missed = Abridge(missed)
-	var names []string // reasons may quote a hook's output, which viewers of events must not see
+	var names []string
 	for _, line := range run.Missed {
 		name, _, _ := strings.Cut(line, ": ")
 		names = append(names, name)
 	}
 	message := fmt.Sprintf("missed %s in run %d; `ciao show repository %s` says why.", strings.Join(names, ", "), run.Number, r.Name)
-	return step{repository: &r, event: Event(r, cluster.Error, "BackupIncomplete", message)}
+	event := Event(r, cluster.Error, "BackupIncomplete", message)
+	event.Summary = fmt.Sprintf("Run %d of repository %s is incomplete", run.Number, r.Name)
+	return step{repository: &r, event: event}
 }
 
 // Abridge keeps the first few lines, and replaces the rest with their count.

@@ -157,7 +157,7 @@ func Stop(tx store.Tx, j cluster.Job) (cluster.Job, error) {
 	c := newChange(tx, state.Site{}, j)
 	c.run().Ending, c.run().Reason = cluster.RunStopped, ""
 	skipUntil(&c.job, c.now)
-	return c.job, errors.Join(c.save(), c.runEvent(cluster.Info, "RunStopped", "", "is stopped on request."))
+	return c.job, errors.Join(c.save(), c.runEvent(cluster.Info, "RunStopped", "is stopped on request."))
 }
 
 // Delete begins to delete a job with its runs and their instances. Named volumes stay.

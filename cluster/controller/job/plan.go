@@ -210,7 +210,6 @@ func (s situation) ending(run cluster.Run) step {
 const restoredReason = "the store was restored from a backup, and the rest of the run may have been done since"
 
 // failure says why an instance that has not succeeded fails its run; it is empty if it does not.
-// Viewers do not see all that follows a colon.
 func (s situation) failure(run cluster.Run, i cluster.Instance) string {
 	var what string
 	switch ended := state.Ended(i.State); {

@@ -49,7 +49,7 @@ func (c *change) take(s step) error {
 		message := fmt.Sprintf("The schedule of job %s had reached %s, which is now far ahead of the clock. It continues from now.",
 			c.job.Name, c.job.Scheduled.Format(time.RFC3339))
 		c.job.Scheduled = c.now
-		return errors.Join(c.save(), c.event(cluster.Warning, "ScheduleRewound", "", message))
+		return errors.Join(c.save(), c.event(cluster.Warning, "ScheduleRewound", message))
 	case create:
 		return errors.Join(c.create(), c.save())
 	case retry:
@@ -75,7 +75,7 @@ func (c *change) take(s step) error {
 		c.job.Runs = c.job.Runs[1:]
 		return c.save()
 	case forget:
-		return errors.Join(state.Jobs.Remove(c.tx, c.job), c.event(cluster.Info, "JobDeleted", "", "Job "+c.job.Name+" was deleted."))
+		return errors.Join(state.Jobs.Remove(c.tx, c.job), c.event(cluster.Info, "JobDeleted", "Job "+c.job.Name+" was deleted."))
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (c *change) begin(id string, scheduled time.Time) error {
 		Started:   c.now,
 		Count:     c.job.Spec.Count,
 	})
-	return c.runEvent(cluster.Info, "RunStarted", "", "has started.")
+	return c.runEvent(cluster.Info, "RunStarted", "has started.")
 }
 
 // create admits the next instance of the last run. After an error the transaction must fail.
@@ -173,23 +173,23 @@ func subnetOf(r store.Reader, j cluster.Job) string {
 func (c *change) retry(i cluster.Instance) error {
 	i.Retries++
 	message := fmt.Sprintf("Instance %s of job %s is restarted (retry %d of %d)", i.Name, c.job.Name, i.Retries, c.job.Spec.Retries)
-	if i.Reason != "" {
-		message += ": " + i.Reason
-	}
+	event := cluster.Event{Severity: cluster.Warning, Instance: i.ID, Reason: "Retrying", Message: message}.WithDetail(i.Reason)
 	state.Restart(&i, c.now)
 	i.Bound = false
 	node, _ := state.Nodes.Get(c.tx, i.Node)
 	if node.Evacuated && state.BoundVolume(c.tx, i.ID) == "" || state.Crowded(c.tx, i, i.Node) {
 		state.Enter(&i, cluster.Pending, "", c.now)
 	}
-	return errors.Join(state.SerializeGroup(c.tx, i), state.Instances.Put(c.tx, i), c.event(cluster.Warning, "Retrying", i.ID, message))
+	return errors.Join(state.SerializeGroup(c.tx, i), state.Instances.Put(c.tx, i), c.record(event))
 }
 
 // fail ends the last run as failed. The instance is the cause, or zero.
 func (c *change) fail(i cluster.Instance, reason string) error {
 	run := c.run()
 	run.Ending, run.Reason, run.ExitCode = cluster.RunFailed, state.Clip(reason), i.ExitCode
-	return errors.Join(c.save(), c.runEvent(cluster.Error, "RunFailed", i.ID, "failed because "+reason))
+	summary := fmt.Sprintf("Run %d of job %s failed", run.Number, c.job.Name)
+	event := cluster.Event{Severity: cluster.Error, Instance: i.ID, Reason: "RunFailed", Summary: summary, Message: summary + " because " + reason}
+	return errors.Join(c.save(), c.record(event))
 }
 
 // refuse records that the next instance of the last run was not admitted. The run waits while its
@@ -226,7 +226,7 @@ func (c *change) finish() (err error) {
 	run.State, run.Ending, run.Finished = cmp.Or(run.Ending, cluster.RunSucceeded), "", c.now
 	if run.State == cluster.RunSucceeded {
 		run.Reason, run.ExitCode = "", new(0)
-		err = c.runEvent(cluster.Info, "RunSucceeded", "", "has succeeded.")
+		err = c.runEvent(cluster.Info, "RunSucceeded", "has succeeded.")
 	}
 	// A one-off container that failed to start is kept until its client has read the reason.
 	if o := c.job.Recipe.Spec.OneOff; o != nil && o.Remove && (run.ExitCode != nil || run.State == cluster.RunStopped) {
@@ -236,14 +236,19 @@ func (c *change) finish() (err error) {
 }
 
 // runEvent records an event whose message has the last run as its subject.
-func (c *change) runEvent(severity cluster.Severity, reason, instance, predicate string) error {
-	return c.event(severity, reason, instance, fmt.Sprintf("Run %d of job %s %s", c.run().Number, c.job.Name, predicate))
+func (c *change) runEvent(severity cluster.Severity, reason, predicate string) error {
+	return c.event(severity, reason, fmt.Sprintf("Run %d of job %s %s", c.run().Number, c.job.Name, predicate))
 }
 
-// event records an event, except for a temporary job, whose user is watching it.
-func (c *change) event(severity cluster.Severity, reason, instance, message string) error {
+func (c *change) event(severity cluster.Severity, reason, message string) error {
+	return c.record(cluster.Event{Severity: severity, Reason: reason, Message: message})
+}
+
+// record stores an event, except for a temporary job, whose user is watching it.
+func (c *change) record(event cluster.Event) error {
 	if c.job.Lease > 0 {
 		return nil
 	}
-	return state.PutEvent(c.tx, cluster.Event{Severity: severity, Tenant: c.job.Tenant, Instance: instance, Reason: reason, Message: message})
+	event.Tenant = c.job.Tenant
+	return state.PutEvent(c.tx, event)
 }

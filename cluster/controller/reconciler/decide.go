@@ -51,6 +51,7 @@ type memory struct {
 	isolated  time.Time // when it began to wait for its network
 	unrouting time.Time // when it began to wait for the ingress to drop it
 	refusal   string    // why it was not placed, by the latest answer
+	summary   string    // refusal without the error of a node, which may quote the workload
 	refusedAt time.Time
 	permanent bool     // no node could ever take it
 	avoid     []string // nodes that refused it

@@ -122,7 +122,14 @@ func (r *Reconciler) perform(view store.Reader, i cluster.Instance, m *memory, d
 	case rest:
 	case mark:
 		if i.State.May(d.state) {
-			r.editUnchanged(i, func(i *cluster.Instance) { state.Enter(i, d.state, d.reason, now.UTC()) })
+			summary := ""
+			if d.reason != "" && d.reason == m.refusal {
+				summary = m.summary
+			}
+			r.editUnchanged(i, func(i *cluster.Instance) {
+				state.Enter(i, d.state, d.reason, now.UTC())
+				i.Summary = summary
+			})
 		}
 	case revive:
 		m.revivals++

@@ -131,7 +131,11 @@ func (r *Reconciler) placed(body payload.Placed) {
 			}
 			// An older scheduler ignores features.
 			if why, reported := tooOld(tx, before, d.Node); why != "" && reported {
-				return func() { r.placeElsewhere(d); r.memory(d.Instance).refusal = why }, nil
+				return func() {
+					r.placeElsewhere(d)
+					m := r.memory(d.Instance)
+					m.refusal, m.summary = why, why
+				}, nil
 			}
 			if err := state.SerializeGroup(tx, before); err != nil {
 				return nil, err
@@ -163,6 +167,7 @@ func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 	}
 	m.last = command{}
 	reason := cmp.Or(body.Reason, "no node has room for it")
+	m.summary = state.Clip(reason)
 	if len(m.avoid) > 0 {
 		reason += "; the last node said: " + m.refusal
 	}
@@ -257,7 +262,7 @@ func (r *Reconciler) recorded(node string, report payload.InstanceReport, entere
 	r.meter.Count(func(n *state.Counters) { n.Reports++ })
 	m := r.memory(report.Instance)
 	if report.State == cluster.Failed && entered == cluster.Pending {
-		m.refusal, m.refusedAt = reason, noTime
+		m.refusal, m.summary, m.refusedAt = reason, "", noTime
 		if !slices.Contains(m.avoid, node) {
 			m.avoid = append(m.avoid, node)
 		}

@@ -226,15 +226,15 @@ func changeEvent(before, i cluster.Instance) cluster.Event {
 		return state.InstanceEvent(i, cluster.Info, "Started", what+" is active.")
 	case cluster.Stopped:
 		if before.State == cluster.Stopping && i.Reason != "" { // for example, it was killed
-			return state.InstanceEvent(i, cluster.Warning, "Stopped", what+" was stopped: "+i.Reason)
+			return state.InstanceEvent(i, cluster.Warning, "Stopped", what+" was stopped").WithDetail(i.Reason)
 		}
-		return state.InstanceEvent(i, cluster.Info, "Stopped", what+" was stopped.")
+		return state.InstanceEvent(i, cluster.Info, "Stopped", what+" was stopped.").WithDetail("")
 	case cluster.Exited:
 		return exitEvent(what, i)
 	case cluster.Failed:
-		return state.InstanceEvent(i, cluster.Error, "Failed", what+" failed: "+i.Reason)
+		return state.InstanceEvent(i, cluster.Error, "Failed", what+" failed").WithDetail(i.Reason)
 	case cluster.Missing:
-		return state.InstanceEvent(i, cluster.Warning, "Missing", what+" is missing: "+i.Reason)
+		return state.InstanceEvent(i, cluster.Warning, "Missing", what+" is missing").WithDetail(i.Reason)
 	case cluster.Pending:
 		if before.Node != "" {
 			return leaveEvent(what, before, i)
@@ -249,40 +249,43 @@ func impairedEvent(what string, before, i cluster.Instance) cluster.Event {
 	case i.State != cluster.Active || i.Desired != cluster.WantActive || (before.Reason == "") == (i.Reason == ""):
 		return cluster.Event{}
 	case i.Reason != "":
-		return state.InstanceEvent(i, cluster.Warning, "Impaired", what+" is active, but "+i.Reason)
+		event := state.InstanceEvent(i, cluster.Warning, "Impaired", what+" is active, but "+i.Reason)
+		event.Summary = what + " is impaired"
+		return event
 	}
-	return state.InstanceEvent(i, cluster.Info, "Recovered", what+" is no longer impaired: "+before.Reason)
+	return state.InstanceEvent(i, cluster.Info, "Recovered", what+" is no longer impaired").WithDetail(before.Reason)
 }
 
 // leaveEvent says why an instance has left its node.
 func leaveEvent(what string, before, i cluster.Instance) cluster.Event {
 	switch {
 	case i.Reason == "":
-		return state.InstanceEvent(i, cluster.Info, "Moving", what+" has left its node and is being rescheduled.")
+		return state.InstanceEvent(i, cluster.Info, "Moving", what+" has left its node and is being rescheduled.").WithDetail("")
 	case before.State == cluster.Scheduled || before.State == cluster.Starting:
-		return state.InstanceEvent(i, cluster.Warning, "Refused", what+" was refused by its node and is being rescheduled: "+i.Reason)
+		return state.InstanceEvent(i, cluster.Warning, "Refused", what+" was refused by its node and is being rescheduled").WithDetail(i.Reason)
 	}
-	return state.InstanceEvent(i, cluster.Warning, "Moving", what+" is being rescheduled: "+i.Reason)
+	return state.InstanceEvent(i, cluster.Warning, "Moving", what+" is being rescheduled").WithDetail(i.Reason)
 }
 
 // restartEvent says that an instance ended and its node started it again. The reason is missing if
 // it ran again before the node could report why.
 func restartEvent(what string, i cluster.Instance) cluster.Event {
 	message := fmt.Sprintf("%s has exited and is started again (restart %d)", what, i.Restarts)
-	if i.State == cluster.Starting && i.Reason != "" {
-		message += ": " + i.Reason
+	detail := ""
+	if i.State == cluster.Starting {
+		detail = i.Reason
 	}
-	return state.InstanceEvent(i, cluster.Warning, "Restarted", message)
+	return state.InstanceEvent(i, cluster.Warning, "Restarted", message).WithDetail(detail)
 }
 
 func exitEvent(what string, i cluster.Instance) cluster.Event {
-	message := what + " ended"
 	severity := cluster.Info
 	if i.ExitCode != nil && *i.ExitCode != 0 {
 		severity = cluster.Warning
 	}
-	if i.Reason != "" { // from the driver, with the exit code
-		message += ": " + i.Reason
+	event := state.InstanceEvent(i, severity, "Exited", what+" ended").WithDetail(i.Reason)
+	if i.ExitCode != nil {
+		event.Summary += fmt.Sprintf(" with code %d", *i.ExitCode)
 	}
-	return state.InstanceEvent(i, severity, "Exited", message)
+	return event
 }

@@ -23,11 +23,12 @@ type Step struct {
 	Name   string
 	Passes bool
 	Detail string
+	Cause  cluster.Cause
 }
 
 func stepOf(name string, f finding, format string, arguments ...any) Step {
 	if f.Reason != "" {
-		return Step{Name: name, Passes: !f.Blocks, Detail: f.Reason}
+		return Step{Name: name, Passes: !f.Blocks, Detail: f.Reason, Cause: f.Cause}
 	}
 	return Step{Name: name, Passes: true, Detail: fmt.Sprintf(format, arguments...)}
 }

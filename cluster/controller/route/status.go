@@ -42,8 +42,7 @@ func Observe(view store.Reader, vault Opener, now time.Time) *Observer {
 type Status struct {
 	Resolved
 	State cluster.RouteState
-	// Reason names no other tenant. With CauseNoIngress and CauseCA, the text after its first colon
-	// may quote another program's output.
+	// Reason names no other tenant. With CauseNoIngress and CauseCA, it may quote another program.
 	Cause   cluster.Cause
 	Reason  string
 	Ready   int // instances that get its requests, and are not missing

@@ -103,7 +103,7 @@ func RollBackTo(tx store.Tx, site state.Site, s *cluster.Service, number uint64,
 	if err = cmp.Or(err, CheckSources(tx, target)); err != nil {
 		return Result{}, err
 	}
-	event := eventOf(*s, cluster.Info, "ServiceRollingBack", "is rolling back to revision %d on request.", target.Number)
+	event := eventOf(*s, cluster.Info, "ServiceRollingBack", "is rolling back to revision %d on request.", target.Number).WithDetail("")
 	if target.Good {
 		revert(s, target, secrets, "", now)
 	} else {
@@ -155,7 +155,7 @@ func Pause(tx store.Tx, s *cluster.Service) error {
 	default:
 		hold(r, time.Now().UTC())
 	}
-	event := eventOf(*s, cluster.Info, "ServicePaused", "has paused its update to revision %d on request.", s.Current.Number)
+	event := eventOf(*s, cluster.Info, "ServicePaused", "has paused its update to revision %d on request.", s.Current.Number).WithDetail("")
 	return errors.Join(state.Services.Put(tx, *s), state.PutEvent(tx, event))
 }
 

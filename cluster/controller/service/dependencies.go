@@ -65,6 +65,11 @@ func (w waiting) reason() string {
 	if w.failure != nil {
 		return fmt.Sprintf("waits for %s, but %s", goal(w.blocked), w.failure.Reason)
 	}
+	return w.summary()
+}
+
+// summary is the reason without the failure, which may quote a program.
+func (w waiting) summary() string {
 	var goals []string
 	for _, d := range w.unmet {
 		goals = append(goals, goal(d))
@@ -197,9 +202,7 @@ func (p *planner) noteDependencies() (met bool) {
 	case w.failure != nil && w.failure.Service != s.Wait.Blocker:
 		s.Wait.Blocker = w.failure.Service
 		event := eventOf(*s, cluster.Warning, "DependencyFailed", "%s", w.reason())
-		if event.Instance = w.failure.quotes; event.Instance == "" { // only events of instances are redacted
-			event.Message, _, _ = strings.Cut(event.Message, ": ")
-		}
+		event.Instance, event.Summary = w.failure.quotes, "Service "+s.Name+" "+w.summary()
 		p.events = append(p.events, event)
 	}
 	return false

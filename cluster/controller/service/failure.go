@@ -12,7 +12,7 @@ type Failure struct {
 	Service  string // name
 	Instance string // name; empty for OfService
 	Cause    Cause
-	Reason   string // only what follows the first colon may quote a program
+	Reason   string // it may quote a program
 	quotes   string // id of Instance
 }
 

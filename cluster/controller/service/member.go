@@ -106,7 +106,7 @@ func (m *member) worth() int {
 	return sound
 }
 
-// trouble says why it is not ready. Only what follows a colon may quote the instance's program.
+// trouble says why it is not ready. It may quote the instance's program.
 func (m *member) trouble() string {
 	switch {
 	case m.leaving() && m.away:

@@ -90,7 +90,9 @@ func (p *planner) restartOne(unhealthy []*member) {
 		if n := p.retries(m); n > 0 && !p.reached(m.Member.Retried.Add(pause(n, longestUnready))) || !p.edit(m) {
 			continue
 		}
-		p.tell(m, cluster.Warning, "Unhealthy", "Service %s restarts instance %s, which %s", p.service.Name, m.Name, m.trouble())
+		summary := "Service " + p.service.Name + " restarts instance " + m.Name
+		p.tell(m, cluster.Warning, "Unhealthy", "%s, which %s", summary, m.trouble())
+		p.events[len(p.events)-1].Summary = summary
 		p.retry(m)
 		m.Member.Restarting, m.Desired = true, cluster.WantStopped
 		return

@@ -60,12 +60,17 @@ func eventOf(s cluster.Service, severity cluster.Severity, reason, format string
 	return cluster.Event{Severity: severity, Tenant: s.Tenant, Service: s.ID, Reason: reason, Message: "Service " + s.Name + " " + fmt.Sprintf(format, arguments...)}
 }
 
-// announce adds an event about the service. One that quotes an instance names it, so that the quote
-// is hidden from viewers.
-func (p *planner) announce(quoted *member, severity cluster.Severity, reason, format string, arguments ...any) {
-	event := eventOf(p.service, severity, reason, format, arguments...)
-	if quoted != nil {
-		event.Instance = quoted.ID
+// announce adds an event about the service.
+func (p *planner) announce(severity cluster.Severity, reason, format string, arguments ...any) {
+	p.events = append(p.events, eventOf(p.service, severity, reason, format, arguments...))
+}
+
+// announceFailure adds an event about the current revision. Its message ends with a detail that may
+// quote the program of the culprit, which may be nil.
+func (p *planner) announceFailure(culprit *member, severity cluster.Severity, reason, predicate, detail string) {
+	event := eventOf(p.service, severity, reason, "%s revision %d", predicate, p.service.Current.Number)
+	if event.Summary, event.Message = event.Message, event.Message+detail; culprit != nil {
+		event.Instance = culprit.ID
 	}
 	p.events = append(p.events, event)
 }
@@ -89,7 +94,7 @@ func (p *planner) rotate() bool {
 	if s.Rollout.Force, s.Rollout.Failing = before.Force, before.Failing && untried; before.Held {
 		s.Rollout = before
 	}
-	p.announce(nil, cluster.Info, "ServiceUpdating", "is updating to revision %d, because a secret has a new value.", s.Current.Number)
+	p.announce(cluster.Info, "ServiceUpdating", "is updating to revision %d, because a secret has a new value.", s.Current.Number)
 	return true
 }
 
@@ -222,17 +227,17 @@ func (p *planner) rollBack(culprit *member, reason string) {
 	}
 	reason = fmt.Sprintf("revision %d failed; %s", s.Current.Number, reason)
 	revert(s, *s.Previous, p.s.secrets, state.Clip(reason), p.s.now)
-	p.announce(culprit, cluster.Warning, "ServiceRollingBack", "is rolling back to revision %d, because %s", s.Current.Number, reason)
+	p.announceFailure(culprit, cluster.Warning, "ServiceRollingBack", "is rolling back to", ", because "+reason)
 }
 
 func (p *planner) halt(to cluster.RolloutState, culprit *member, reason string) {
 	r := &p.service.Rollout
 	r.State, r.Reason, r.Changed = to, state.Clip(reason), p.s.now
 	if to == cluster.RolloutFailed {
-		p.announce(culprit, cluster.Error, "ServiceFailed", "has not reached revision %d; %s", p.service.Current.Number, reason)
+		p.announceFailure(culprit, cluster.Error, "ServiceFailed", "has not reached", "; "+reason)
 		return
 	}
-	p.announce(culprit, cluster.Warning, "ServicePaused", "has paused its update to revision %d; %s", p.service.Current.Number, reason)
+	p.announceFailure(culprit, cluster.Warning, "ServicePaused", "has paused its update to", "; "+reason)
 }
 
 const cutOffReason = "replaces no missing instance while more than half of the nodes are missing"
@@ -248,7 +253,7 @@ func (p *planner) noteObstacle() {
 		s.Obstacle = cluster.Obstacle{}
 	case s.Obstacle.Reason == "" || (obstacle == cutOffReason) != (s.Obstacle.Reason == cutOffReason):
 		s.Obstacle = cluster.Obstacle{Reason: obstacle, Since: p.s.now}
-		p.announce(nil, cluster.Warning, "ServiceBlocked", "%s.", obstacle)
+		p.announce(cluster.Warning, "ServiceBlocked", "%s.", obstacle)
 	default:
 		s.Obstacle.Reason = obstacle
 	}
@@ -278,12 +283,12 @@ func (p *planner) conclude() {
 	s.Rollout.Changed = p.s.now
 	if s.Rollout.Back {
 		s.Rollout.State = cluster.RolloutRolledBack
-		p.announce(nil, cluster.Info, "ServiceRolledBack", "has rolled back to revision %d.", s.Current.Number)
+		p.announce(cluster.Info, "ServiceRolledBack", "has rolled back to revision %d.", s.Current.Number)
 		return
 	}
 	s.Rollout.State = cluster.RolloutComplete
 	setFailure(s, cluster.UpdateFailure{})
-	p.announce(nil, cluster.Info, "ServiceUpdated", "runs revision %d.", s.Current.Number)
+	p.announce(cluster.Info, "ServiceUpdated", "runs revision %d.", s.Current.Number)
 }
 
 // recovered reports whether a failed rollout may go on by itself: at once if an instance has become

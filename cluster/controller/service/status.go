@@ -17,9 +17,10 @@ type Status struct {
 	// Settled says that it has exactly its count of instances, each up to date, and ready or ended.
 	// Instances that it has given up on a missing node, or keeps for their data, are left out.
 	Settled bool
-	// Reason says what it waits for, or why its last update failed. Only what follows the first
-	// colon may quote an instance's program.
+	// Reason says what it waits for, or why its last update failed. It may quote a program.
 	Reason string
+	// Summary is Reason without such quotes. It may be empty.
+	Summary string
 	// WaitsFor are the dependencies that are not met yet.
 	WaitsFor []cluster.Dependency
 	// Failure is that of a dependency while it waits, or else that of an instance; nil if none.
@@ -30,12 +31,14 @@ type Status struct {
 func StatusOf(r store.Reader, s cluster.Service) Status {
 	all := locatedRoster(r, s)
 	status := all.status()
-	status.Reason = all.reason(status)
+	summary, detail := all.reason(status)
+	status.Summary, status.Reason = summary, summary+detail
 	switch w := waitingOf(r, s); {
 	case s.Deleting && hasLeavingDependents(r, s):
 		status.Reason = "waits until the services that depend on it are deleted"
+		status.Summary = status.Reason
 	case len(w.unmet) > 0 && !s.Rollout.Held:
-		status.Reason, status.WaitsFor, status.Failure = w.reason(), w.unmet, w.failure
+		status.Summary, status.Reason, status.WaitsFor, status.Failure = w.summary(), w.reason(), w.unmet, w.failure
 	case !s.Deleting && !s.Waits():
 		for _, m := range all.staying() {
 			if status.Failure = m.failure(s); status.Failure != nil {
@@ -65,7 +68,8 @@ func (r *roster) status() (status Status) {
 	return status
 }
 
-func (r *roster) reason(status Status) string {
+// reason returns the two parts of Status.Reason. Only the second may quote a program.
+func (r *roster) reason(status Status) (summary, detail string) {
 	s := r.service
 	find := func(members []*member, holds func(*member) bool) *member {
 		if at := slices.IndexFunc(members, holds); at >= 0 {
@@ -88,17 +92,17 @@ func (r *roster) reason(status Status) string {
 	kept := find(r.members, func(m *member) bool { return m.Member.Kept && !m.leaving() })
 	switch {
 	case s.Rollout.Reason != "" && !s.Deleting && (s.Rollout.State != cluster.RolloutRolledBack || status.Settled):
-		return s.Rollout.Reason
+		return "", s.Rollout.Reason
 	case s.Obstacle.Reason != "" && !s.Deleting:
-		return s.Obstacle.Reason
+		return "", s.Obstacle.Reason
 	case unready != nil:
-		return fmt.Sprintf("%swaits for %s, which %s", progress, unready.Name, unready.trouble())
+		return progress + "waits for " + unready.Name, ", which " + unready.trouble()
 	case pulling != nil:
-		return fmt.Sprintf("%spulls the new image before it stops %s%s", progress, pulling.Name, prefixed(": ", pulling.Member.Pull.Error))
+		return progress + "pulls the new image before it stops " + pulling.Name, prefixed(": ", pulling.Member.Pull.Error)
 	case trial != nil && s.Rollout.Active():
-		return fmt.Sprintf("%swaits for %s to stay ready for %s", progress, trial.Name, s.Policy().Stable)
+		return fmt.Sprintf("%swaits for %s to stay ready for %s", progress, trial.Name, s.Policy().Stable), ""
 	case kept != nil:
-		return keeps(kept)
+		return keeps(kept), ""
 	}
-	return ""
+	return "", ""
 }

@@ -103,6 +103,9 @@ func put(tx store.Tx, s cluster.Snapshot, severity cluster.Severity, reason, pre
 
 func tell(tx store.Tx, s cluster.Snapshot, severity cluster.Severity, reason, predicate string) error {
 	event := cluster.Event{Severity: severity, Tenant: s.Tenant, Node: s.Node, Reason: reason, Message: "Snapshot " + s.Name + " " + predicate}
+	if s.State == cluster.CopyFailed {
+		event.Summary = "Snapshot " + s.Name + " has failed"
+	}
 	if s.Subject.Instance != nil {
 		event.Instance = s.Subject.Instance.ID
 	}

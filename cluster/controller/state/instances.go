@@ -101,7 +101,7 @@ func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Tim
 		i.State, i.Changed = state, now
 		i.Probe, i.Check, i.Paused, i.Resuming = cluster.Verdict{}, cluster.Verdict{}, false, false
 	}
-	i.Reason, i.Cause = reason, ""
+	i.Reason, i.Cause, i.Summary = reason, "", ""
 	i.Displaced = i.Displaced && state != cluster.Active && !Ended(state)
 }
 
