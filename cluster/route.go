@@ -21,7 +21,7 @@ type Route struct {
 	Path        string        `json:"path,omitempty" doc:"prefix of whole path segments, which is not stripped; / by default"`
 	Port        int           `json:"port,omitempty" doc:"port of the instances; by default that of the health check, or the workload's only TCP port"`
 	Protocol    RouteProtocol `json:"protocol,omitempty" doc:"what the instances speak: http (the default), or h2c for gRPC"`
-	Allow       []string      `json:"allow,omitempty" maxItems:"64" doc:"addresses or prefixes of the clients that may use it; all by default"`
+	Allow       []string      `json:"allow,omitzero" required:"false" null:"refused" want:"a list of clients such as [10.8.0.0/16]" maxItems:"64" doc:"addresses or prefixes of the clients that may use it; all by default"`
 	Redirect    string        `json:"redirect,omitempty" doc:"another host, to which clients are redirected"`
 	Certificate string        `json:"certificate,omitempty" doc:"a secret with a PEM chain and key, or none for plain HTTP; by default the cluster orders one"`
 }

@@ -68,7 +68,7 @@ func (r *Rules) UnmarshalJSON(text []byte) error {
 type Rule struct {
 	From     string    `json:"from,omitempty" doc:"inbound: a security group, a prefix outside the subnet, subnet, outside or any"`
 	To       string    `json:"to,omitempty" doc:"outbound: the same"`
-	Protocol Protocol  `json:"protocol,omitempty" doc:"tcp, udp or icmp; the default is tcp with a port, and all without one"`
+	Protocol Protocol  `json:"protocol,omitempty" null:"refused" doc:"tcp, udp or icmp; the default is tcp with a port, and all without one"`
 	Port     PortRange `json:"port,omitzero" required:"false" doc:"a port such as 5432, or a range such as 8000-8100; all by default"`
 }
 

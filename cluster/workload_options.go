@@ -36,7 +36,7 @@ type Options struct {
 
 	UnsetEnvironment []string `json:"unset_environment,omitempty" maxItems:"256" doc:"container: variables of the image that its programs do not get"`
 
-	SecurityGroups []string `json:"security_groups,omitempty" maxItems:"8" doc:"names of the security groups that its instances are members of"`
+	SecurityGroups []string `json:"security_groups,omitempty" null:"refused" want:"a list of groups such as [db]" maxItems:"8" doc:"names of the security groups that its instances are members of"`
 
 	Snapshot *SnapshotOptions `json:"snapshot,omitempty" doc:"how snapshots and backups copy it while it runs"`
 	Backup   *bool            `json:"backup,omitempty" doc:"false leaves its instances and their volumes out of backups"`

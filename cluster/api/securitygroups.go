@@ -25,8 +25,8 @@ type SecurityGroup struct {
 // PutSecurityGroup creates a security group, or replaces its rules.
 type PutSecurityGroup struct {
 	Project  string        `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
-	Inbound  cluster.Rules `json:"inbound,omitzero" required:"false" doc:"who may connect to its members: a list of rules, or none; absent does not restrict them"`
-	Outbound cluster.Rules `json:"outbound,omitzero" required:"false" doc:"where its members may connect: a list of rules, or none; absent does not restrict them"`
+	Inbound  cluster.Rules `json:"inbound,omitzero" required:"false" null:"refused" doc:"who may connect to its members: a list of rules, or none; absent does not restrict them"`
+	Outbound cluster.Rules `json:"outbound,omitzero" required:"false" null:"refused" doc:"where its members may connect: a list of rules, or none; absent does not restrict them"`
 }
 
 // ConnectionExplanation says whether security groups allow a connection, and why.

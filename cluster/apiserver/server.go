@@ -237,6 +237,7 @@ func newAPI(mux *http.ServeMux, version string) huma.API {
 	config.Info.Description = "Virtual machines, containers and processes of many tenants, each on its own isolated network."
 	config.DocsPath = "" // the page would load its code from elsewhere
 	config.CreateHooks = nil
+	config.Formats = strictFormats()
 	config.Transformers = []huma.Transformer{redactBody, noteBody}
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"certificate": {Type: "mutualTLS", Description: "Organization holds " + api.Admin + " for an operator, the ids of the tenants that the caller owns, or user:ID for a user."},

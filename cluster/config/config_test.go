@@ -231,3 +231,19 @@ func FuzzParse(f *testing.F) {
 		_, _ = ParseWorkload("f", data)
 	})
 }
+
+func TestEmptyFiltersAreRefused(t *testing.T) {
+	for text, empty := range map[string]string{
+		"launcher: {kinds: VALUE}":                   "[]",
+		"web: {oidc: {new_users: VALUE}}":            "{}",
+		"web: {oidc: {new_users: {domains: VALUE}}}": "[]",
+		"web: {oidc: {new_users: {claims: VALUE}}}":  "{}",
+	} {
+		for _, value := range []string{"", empty} {
+			text := strings.Replace(text, "VALUE", value, 1)
+			if _, err := Parse("f", []byte(minimal+text)); err == nil || !strings.Contains(err.Error(), "or remove the key") {
+				t.Errorf("%s: %v", text, err)
+			}
+		}
+	}
+}

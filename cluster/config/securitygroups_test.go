@@ -33,17 +33,19 @@ func TestSecurityGroupsOfManifest(t *testing.T) {
 
 func TestMistakesInSecurityGroups(t *testing.T) {
 	for line, want := range map[string]string{
-		"inbound: []":                       "is an empty list",
-		"inbound:":                          "has no value",
-		"outbound: null":                    "has no value",
-		"outbound: all":                     "is not a rule",
-		"inbound: [none, {from: a}]":        "is not a rule",
-		"inbound: {from: a}":                "none or a list of rules",
-		"inbound: [{from: a, port: }]":      "has no value",
-		"inbound: [{from: a, protocol: ~}]": "has no value",
-		"inbound: [{from: a, port: 80-}]":   "is not a port",
-		"inbound: [{from: a, prot: 80}]":    `"prot" is not a key`,
-		"inbound: [{to: a}]":                "with the key from",
+		"inbound: []":                        "is an empty list",
+		"inbound:":                           "has no value",
+		"outbound: null":                     "has no value",
+		"outbound: all":                      "is not a rule",
+		"inbound: [none, {from: a}]":         "is not a rule",
+		"inbound: {from: a}":                 "none or a list of rules",
+		"inbound: [{from: a, port: }]":       "has no value",
+		"inbound: [{from: a, protocol: ~}]":  "has no value",
+		"inbound: [{from: a, port: 80-}]":    "is not a port",
+		"inbound: [{from: a, prot: 80}]":     `"prot" is not a key`,
+		"inbound: [{from: a, protocol: ''}]": "has no value",
+		"inbound: [{from: , port: 80}]":      "with the key from",
+		"inbound: [{to: a}]":                 "with the key from",
 	} {
 		_, err := ParseManifest("m.yaml", []byte("security_groups:\n- name: db\n  "+line+"\n"))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 3") {

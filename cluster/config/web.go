@@ -44,13 +44,15 @@ type OIDC struct {
 	Label            string     `yaml:"label"`              // the provider's name on the button
 	Scopes           []string   `yaml:"scopes,omitempty"`   // after loading, they include openid
 	CA               string     `yaml:"ca"`                 // file with the issuer's CA; default the system's
-	NewUsers         OIDCFilter `yaml:"new_users,omitempty"`
+	NewUsers         OIDCFilter `yaml:"new_users,omitempty" null:"refused" want:"a mapping with domains or claims"`
 }
 
 // OIDCFilter limits who may log in before having had a role. Every condition that is set must hold.
 type OIDCFilter struct {
-	Domains []string            `yaml:"domains,omitempty"` // of the verified e-mail address
-	Claims  map[string][]string `yaml:"claims,omitempty"`  // accepted values, by the claim's name
+	// of the verified e-mail address
+	Domains []string `yaml:"domains,omitempty" null:"refused" want:"a list such as [example.com]"`
+	// accepted values, by the claim's name
+	Claims map[string][]string `yaml:"claims,omitempty" null:"refused" want:"a mapping such as {groups: [developers]}"`
 }
 
 // LoadWeb reads the cluster file for `ciao run web`, which needs neither scheduler nor underlay.

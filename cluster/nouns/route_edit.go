@@ -19,7 +19,8 @@ type RouteEdit struct {
 func (e RouteEdit) Empty() bool { return len(e.Add)+len(e.Remove) == 0 && e.Port == 0 }
 
 // Apply returns the edited routes. Adding one that exists changes only its port, so that it cannot
-// lose its allow list. A new one gets the certificate that its host has.
+// lose its allow list. A new one gets the certificate that its host has. It also gets the allow
+// list of a route that the edit removes, so that renaming a route does not open it.
 func (e RouteEdit) Apply(routes []cluster.Route) ([]cluster.Route, error) {
 	if e.Port != 0 && len(e.Add) == 0 {
 		return nil, fmt.Errorf("%w: --port needs --host", cluster.ErrInvalid)
@@ -28,10 +29,17 @@ func (e RouteEdit) Apply(routes []cluster.Route) ([]cluster.Route, error) {
 	index := func(wanted cluster.Route) int {
 		return slices.IndexFunc(routes, func(r cluster.Route) bool { return r.Host == wanted.Host && r.Path == wanted.Path })
 	}
+	var allow []string
 	for _, name := range e.Remove {
 		at := index(routeNamed(name))
 		if at < 0 {
 			return nil, fmt.Errorf("route %q: %w: the service has no such route; see `ciao list routes`", name, cluster.ErrNotFound)
+		}
+		if listed := routes[at].Allow; len(listed) > 0 && len(e.Add) > 0 {
+			if allow != nil && !slices.Equal(allow, listed) {
+				return nil, fmt.Errorf("%w: the removed routes allow different clients; replace one route at a time", cluster.ErrInvalid)
+			}
+			allow = listed
 		}
 		routes = slices.Delete(routes, at, at+1)
 	}
@@ -44,7 +52,7 @@ func (e RouteEdit) Apply(routes []cluster.Route) ([]cluster.Route, error) {
 		if at := slices.IndexFunc(routes, func(r cluster.Route) bool { return r.Host == added.Host }); at >= 0 {
 			added.Certificate = routes[at].Certificate
 		}
-		added.Port = e.Port
+		added.Port, added.Allow = e.Port, allow
 		routes = append(routes, added)
 	}
 	return routes, nil

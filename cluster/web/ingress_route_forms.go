@@ -158,8 +158,15 @@ func editRoute(r *request) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
+	restricted := len(s.Routes[at].Allow) > 0
 	if s.Routes[at], err = r.typedRoute(); err != nil {
 		return outcome{}, err
+	}
+	switch listed, everybody := len(s.Routes[at].Allow) > 0, r.text("everybody") != ""; {
+	case restricted && !listed && !everybody:
+		return outcome{}, invalid("the list of allowed clients is empty; enter them, or tick Allow everybody")
+	case listed && everybody:
+		return outcome{}, invalid("the list of allowed clients would not apply; clear it, or untick Allow everybody")
 	}
 	return r.setRoutes(s, r.PostForm.Get("tag"), s.Routes, "Route "+s.Routes[at].Name()+" was changed.")
 }

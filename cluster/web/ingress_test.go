@@ -45,6 +45,13 @@ func TestRouteForms(t *testing.T) {
 	a.press(review, "Apply changes").Expect(t, 200, "is being updated")
 	a.wantRoutes("app", first, second)
 
+	form = a.Get(page + "/edit")
+	a.press(form, "Save", "allow", " ").Expect(t, 422, "allowed clients is empty")
+	a.press(form, "Save", "everybody", "yes").Expect(t, 422, "would not apply")
+	a.press(form, "Save", "allow", "", "everybody", "yes").Expect(t, 200)
+	first.Allow = nil
+	a.wantRoutes("app", first, second)
+
 	a.press(a.press(a.Get(page), "Remove…").Expect(t, 200, "deploying them again restores it"), "Remove route").Expect(t, 200)
 	a.wantRoutes("app", second)
 

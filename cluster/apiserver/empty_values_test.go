@@ -1,0 +1,38 @@
+package apiserver_test
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+)
+
+func TestEmptyValueLiftsNoRestriction(t *testing.T) {
+	a, _, c := withIngress(t)
+	route := cluster.Route{Host: "example.org", Port: 80, Allow: []string{"10.0.0.0/8"}}
+	sure(c.PutService(t.Context(), "web", routedService(route)))(t)
+
+	const routes = `"routes": [{"host": "example.org", "port": 80, "allow": null}]`
+	call := rawCaller(t, a, a.Tenant(apiservertest.Blue))
+	for _, test := range []struct{ method, path, body, key string }{
+		{"PUT", "services/web/routes", routes, "routes[0].allow"},
+		{"PUT", "services/web/routes", strings.Replace(routes, "allow", "Allow", 1), "routes[0].allow"},
+		{"POST", "plans", `"services": [{"name": "web", "workload": "web", ` + routes + `}]`, "services[0].routes[0].allow"},
+		{"PUT", "services/web", `"workload": "web", "recipe": {"name": "web", "kind": "container", "image": "a", "security_groups": null}`, "recipe.security_groups"},
+		{"PUT", "security-groups/db", `"inbound": null`, "inbound"},
+		{"PUT", "security-groups/db", `"outbound": null`, "outbound"},
+		{"PUT", "security-groups/db", `"inbound": [{"from": "any", "protocol": ""}]`, "inbound[0].protocol"},
+	} {
+		status, text := call(test.method, "/v1/"+test.path, "{"+test.body+"}")
+		if status != http.StatusUnprocessableEntity || !strings.Contains(text, test.key+" has no value") {
+			t.Errorf("%s with %s: %d %s", test.path, test.body, status, text)
+		}
+	}
+	route.Allow = route.Allow[:0]
+	if _, err := c.SetRoutes(t.Context(), "web", []cluster.Route{route}); !errors.Is(err, cluster.ErrInvalid) {
+		t.Errorf("an emptied list of the Go client: %v", err)
+	}
+}
