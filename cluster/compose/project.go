@@ -65,6 +65,8 @@ type Project struct {
 	Notes []string
 	// NotePlaces has the FILE:LINE that each note begins with, or "".
 	NotePlaces []string
+	// Warnings name the likely mistakes, and the protections that do not apply, one line each.
+	Warnings []string
 	// MountsPaths reports whether [Project.Retranslate] can make a difference.
 	MountsPaths bool
 

@@ -97,7 +97,7 @@ func (s *service) extension() {
 		Snapshot *cluster.SnapshotOptions `yaml:"snapshot"`
 		Backup   *bool                    `yaml:"backup"`
 
-		SecurityGroups []string `yaml:"security_groups"`
+		SecurityGroups []string `yaml:"security_groups" null:"refused" want:"a list of groups such as [db]"`
 		routeKeys
 	}
 	s.t.decodeExtension(s.key, s.Extensions, &x)

@@ -17,7 +17,7 @@ import (
 type routeKeys struct {
 	config.RouteKeys
 	// Publish, if false, leaves all of the service's ports unpublished.
-	Publish *bool `yaml:"publish"`
+	Publish *bool `yaml:"publish" null:"refused" want:"true or false"`
 }
 
 // readRouteSettings reads the top-level x-ciao.
@@ -54,6 +54,8 @@ func (s *service) routes(x routeKeys) {
 		if routes, labels := s.traefikRoutes(); len(routes) > 0 {
 			x.Listed, keyOf = routes, func(path string) key { return labelOf(labels, path) }
 		}
+	} else if x.Host != "" || len(x.Listed) > 0 {
+		s.warnOfIgnoredGuards()
 	}
 	routes, problems := x.Expand(func(name string) bool { return fields[name] != nil })
 	if len(problems) == 0 {

@@ -158,6 +158,9 @@ func TestUntranslatableTraefikLabels(t *testing.T) {
 	for label, want := range map[string]string{
 		"R.a.middlewares=secure,auth\ntraefik.http.middlewares.secure.redirectscheme.scheme=https": "the middleware auth",
 
+		"R.a.middlewares=${AUTH:-}":                       "an empty name among its middlewares",
+		"R.a.entrypoints=":                                "an empty name among its entrypoints",
+		"traefik.enable=":                                 "is not about an HTTP router",
 		"R.a.entrypoints=vpn":                             "the entry point vpn may not be public",
 		"R.a.tls.options=mutual@file":                     "routes have no tls.options",
 		"R.a.service=api@internal":                        "define no service api@internal",
@@ -178,4 +181,63 @@ func TestUntranslatableTraefikLabels(t *testing.T) {
 			wantLines(t, load(t, labelled(false, labels).write(t)).Notes, "compose.yaml:8: web: Traefik's labels make no route…"+want)
 		})
 	}
+}
+
+// besideProxy returns a labelled project that also has an inactive service with some keys.
+func besideProxy(labels, keys string) files {
+	f := labelled(true, "R.a.rule=Host('a.org')"+labels)
+	f["compose.yaml"] += "\n  proxy: {profiles: [unused], " + keys + "}" +
+		"\nconfigs: {inline: {content: 'providers: {docker: {exposedByDefault: false}}'}, traefik.toml: {file: hide.toml}}"
+	f["conf/traefik.yml"] = "providers:\n  docker:\n    exposedByDefault: false"
+	f["open/traefik.yml"] = "providers:\n  docker:\n    # exposedByDefault: false"
+	f["hide.toml"] = "[providers.docker]\nexposedByDefault = false"
+	f["hide.env"] = "TRAEFIK_PROVIDERS_DOCKER_EXPOSEDBYDEFAULT='false'"
+	return f
+}
+
+func TestServicesThatTraefikHides(t *testing.T) {
+	const traefik, hidden, routed, refused = "image: 'traefik:v3', ", "80:80", "a.org>web:80", ""
+	for _, test := range []struct{ want, keys string }{
+		{hidden, traefik + "command: [--providers.docker.exposedbydefault=false]"},
+		{hidden, "image: mine, entrypoint: traefik --providers.swarm.exposedByDefault=0"},
+		{hidden, traefik + "environment: {TRAEFIK_PROVIDERS_DOCKER_EXPOSEDBYDEFAULT: false}"},
+		{hidden, traefik + "env_file: hide.env"},
+		{hidden, traefik + "volumes: ['./conf:/etc/traefik/']"},
+		{hidden, traefik + "volumes: ['./hide.toml:/a.toml'], command: --configFile /a.toml"},
+		{hidden, traefik + "configs: [traefik.toml]"},
+		{hidden, traefik + "configs: [{source: inline, target: /etc/traefik/traefik.yaml}]"},
+		{routed, traefik + "command: [--providers.docker.exposedbydefault=true]"},
+		{routed, traefik + "volumes: ['./open:/etc/traefik']"},
+		{refused, traefik + "volumes: ['./absent:/etc/traefik']"},
+		{refused, traefik + "volumes: [/etc/traefik]"},
+		{refused, traefik + "build: ."},
+		{refused, "image: other, labels: [traefik.enable=true]"},
+	} {
+		t.Run(test.keys, func(t *testing.T) {
+			if options := besideProxy("", test.keys).write(t); test.want == refused {
+				wantLines(t, refusalOf(t, options), "compose.yaml:7: …Traefik may hide this service")
+			} else if got := routesOf(load(t, options)); got != test.want {
+				t.Errorf("got %s, want %s", got, test.want)
+			}
+			if got := routesOf(load(t, besideProxy("\ntraefik.enable=true", test.keys).write(t))); got != routed {
+				t.Errorf("with traefik.enable: %s", got)
+			}
+		})
+	}
+}
+
+func TestIgnoredGuardsAreNamed(t *testing.T) {
+	for labels, want := range map[string][]string{
+		"R.a.rule=Host('a.org')":                      nil,
+		"R.a.middlewares=auth,office@file":            {"…middleware auth", "…middleware office@file"},
+		"R.a.entrypoints=vpn\nR.a.tls.options=mutual": {"…entry point", "…tls.options"},
+		"R.a.rule=ClientIP('10.0.0.1')":               {"…this rule"},
+		"traefik.frontend.auth.basic=x":               {"compose.yaml:7: …auth.basic"},
+	} {
+		f := labelled(false, labels)
+		f["compose.yaml"] += "\n    x-ciao: {host: a.org}"
+		wantLines(t, load(t, f.write(t)).Warnings, want...)
+	}
+	f := besideProxy("", "image: traefik, command: [--entrypoints.web.http.middlewares=auth@file]")
+	wantLines(t, load(t, f.write(t)).Warnings, "…do not apply the middlewares of Traefik's own")
 }

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // label is one of Traefik's labels.
@@ -80,8 +82,21 @@ func (s *service) traefikRoutes() ([]cluster.Route, []key) {
 	if enabled, err := strconv.ParseBool(cmp.Or(labels["enable"].value, "true")); len(labels) == 0 || err == nil && !enabled {
 		return nil, nil
 	}
+	_, explicit := labels["enable"]
+	static := s.t.traefikSettings()
+	if !explicit && static.hides {
+		s.t.note(s.key.at("labels"), s.Name, "no route, because Traefik has exposedByDefault=false and the label traefik.enable=true is missing")
+		return nil, nil
+	}
 	routes, rules, bad := s.translateTraefik(labels)
 	switch {
+	case len(routes) > 0 && !explicit && static.unknown != "":
+		text := "Traefik may hide this service, because " + static.unknown + "; add the label traefik.enable=true or traefik.enable=false"
+		if s.t.appliesTraefik {
+			s.t.refuse(rules[0], "%s", text)
+		} else {
+			s.t.note(rules[0], s.Name, "its labels make no route, and "+text)
+		}
 	case bad != nil && s.t.appliesTraefik:
 		s.t.refuse(bad.at, "%s; remove the label, or give the service routes in its x-ciao", bad.why)
 	case bad != nil:
@@ -103,6 +118,37 @@ func (s *service) traefikRoutes() ([]cluster.Route, []key) {
 		}
 	}
 	return routes, rules
+}
+
+// guardLabel matches the labels with which proxies ask for a password or check addresses.
+var guardLabel = lazyregexp.New(`(?i)(basic|digest|forward)_?auth|auth\.(basic|digest|forward)|(allow|white)list\.sourcerange`)
+
+// warnOfIgnoredGuards names the labels that may have protected a service whose routes come from its
+// x-ciao. It does not quote the definition of a middleware, which may have a password.
+func (s *service) warnOfIgnoredGuards() {
+	const text = "the routes in x-ciao do not apply %.100s; if that protects the service, give them `allow`, or check clients in the service itself"
+	before, labels := len(s.t.out.Warnings), traefikLabelsOf(s.ServiceConfig)
+	routers := labels.objects("routers")
+	for _, name := range sorted(routers) {
+		router := routers[name]
+		for _, middleware := range slices.DeleteFunc(router["middlewares"].list(), s.t.redirectsToHTTPS) {
+			s.t.warn(router["middlewares"].at, text, "the middleware "+middleware)
+		}
+		if entryPoints := router["entrypoints"].list(); outside(entryPoints, publicEntryPoints) >= 0 {
+			s.t.warn(router["entrypoints"].at, text, "this entry point")
+		}
+		if _, err := parseRule(router["rule"].value); router["rule"].value != "" && errors.Is(err, errRuleSyntax) {
+			s.t.warn(router["rule"].at, text, "this rule")
+		}
+		if options, found := router["tls.options"]; found {
+			s.t.warn(options.at, text, "this label")
+		}
+	}
+	for _, name := range sorted(s.Labels) {
+		if len(s.t.out.Warnings) == before && guardLabel.MatchString(name) {
+			s.t.warn(s.key.at("labels", name), text, "this label")
+		}
+	}
 }
 
 // labelOf returns the rule that a path such as routes[1].host comes from.
@@ -183,6 +229,11 @@ func outside(names, known []string) int {
 
 func (t *translator) translateRouter(name string, router traefikLabels, services map[string]traefikLabels) ([]cluster.Route, *untranslatable) {
 	entryPoints, middlewares := router["entrypoints"].list(), router["middlewares"].list()
+	for _, option := range []string{"entrypoints", "middlewares"} {
+		if one, found := router[option]; found && len(one.list()) <= strings.Count(one.value, ",") {
+			return nil, one.because("router %.60s has an empty name among its %s, which may be the one that protects it", name, option)
+		}
+	}
 	others := slices.DeleteFunc(slices.Clone(middlewares), t.redirectsToHTTPS)
 	switch odd := outside(entryPoints, publicEntryPoints); {
 	case len(others) < len(middlewares) && len(entryPoints) > 0 && outside(entryPoints, plainEntryPoints) < 0:

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster/config"
@@ -29,6 +30,7 @@ type translator struct {
 	routeClaims    config.RouteClaims
 	appliesTraefik bool
 	middlewares    map[string]traefikLabels // of all services; nil until they are needed
+	static         *traefikStatic           // nil until it is needed
 }
 
 func translate(r *report, from *source, known existing) *Project {
@@ -51,12 +53,22 @@ func translate(r *report, from *source, known existing) *Project {
 	t.declareSecurityGroups()
 	t.isolate()
 	t.judgeKeys(t.written, nil, "")
+	t.checkExtensions(t.written, nil)
 	if x, _ := t.written["x-ciao"].(map[string]any); x["repositories"] != nil {
 		t.refuse(key{"x-ciao", "repositories"}, "a repository backs up the whole tenant, not one project; declare it under `repositories` in a manifest, for `ciao apply`")
 	}
 	t.recordPaths()
 	t.out.Notes, t.out.NotePlaces = t.noteLines()
 	return t.out
+}
+
+func (t *translator) warn(k key, format string, args ...any) {
+	switch n := len(t.out.Warnings); {
+	case n < maxProblems:
+		t.out.Warnings = append(t.out.Warnings, Problem{Place: t.locate(k).String(), Key: k.String(), Text: fmt.Sprintf(format, args...)}.String())
+	case n == maxProblems:
+		t.out.Warnings = append(t.out.Warnings, "the Compose project has more warnings")
+	}
 }
 
 // clusterNames maps the Compose name of each service to its name in the cluster.
