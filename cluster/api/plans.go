@@ -82,7 +82,8 @@ type Plan struct {
 
 	SecurityGroups      []PlanStep `json:"security_groups,omitempty" doc:"one for each security group of the request, in its order"`
 	PruneSecurityGroups []PlanStep `json:"prune_security_groups,omitempty" doc:"the security groups to delete after all other steps, in this order"`
-	Warnings            []string   `json:"warnings,omitempty" doc:"for the user: what would be accepted but may not work, such as a published port that no rule allows"`
+	Warnings            []string   `json:"warnings,omitempty" doc:"for the user: what would be accepted but may not work, such as a published port that no rule allows, and each protection that would go away"`
+	Notes               []string   `json:"notes,omitempty" doc:"for the user: each new URL, and who may use it"`
 }
 
 // PlanStep says what would happen to one service, job or security group.

@@ -146,7 +146,7 @@ type Applied struct {
 	Effect     cluster.Effect `json:"effect,omitempty" doc:"what happens to a service's instances: none, restart or replace"`
 	Revision   uint64         `json:"revision,omitempty" doc:"the service's revision afterwards"`
 	Reattached []string       `json:"reattached,omitempty" doc:"existing volumes that the service's instances get in place of new ones"`
-	Notes      []string       `json:"notes,omitempty" doc:"for the user: the losses of mounts and data that force has allowed, or warnings about the rules of a security group"`
+	Notes      []string       `json:"notes,omitempty" doc:"for the user: the losses of mounts and data that force has allowed, or warnings about the rules of a security group or the schedule of a job"`
 }
 
 // PutResult is the result of a PUT.

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/plan"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/schedule"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -51,7 +52,9 @@ func (s *Server) putJob(ctx context.Context, in *putJob) (applied api.Applied, e
 		return applied, err
 	}
 	change, err := s.planner().PutJob(ctx, wanted, plan.Precondition{Match: in.match(), New: in.IfNoneMatch != ""})
-	return appliedOf(change), err
+	applied = appliedOf(change)
+	applied.Notes = schedule.Warnings("job "+in.Ref, "", in.Body.Schedule)
+	return applied, err
 }
 
 func jobRequestOf(tenant, name string, request api.PutJob) (plan.Job, error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/plan"
+	"github.com/ciaocloud/ciao/cluster/schedule"
 )
 
 func (s *Server) registerPlans(to audiences) {
@@ -69,6 +70,15 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.P
 		shown.Jobs = append(shown.Jobs, stepOf(step, body.Jobs[n].Project, appliedOf(step.Job)))
 	}
 	addSecurityGroups(&shown, found)
+	shown.Notes = found.Notes
+	for _, j := range body.Jobs {
+		shown.Warnings = append(shown.Warnings, schedule.Warnings("job "+j.Name, "", j.Schedule)...)
+	}
+	for _, r := range body.Repositories {
+		if r.Schedule != nil {
+			shown.Warnings = append(shown.Warnings, schedule.Warnings("repository "+r.Name, "", *r.Schedule)...)
+		}
+	}
 	return shown, nil
 }
 

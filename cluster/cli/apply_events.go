@@ -23,7 +23,7 @@ func printEvents(log io.Writer) deploy.Observer {
 		case deploy.Note:
 			notes(log)(e.Text)
 		case deploy.Warning:
-			fmt.Fprintln(log, "warning:", terminal.Printable(e.Text))
+			warn(log, e.Text)
 		case deploy.RouteAwaited:
 			fmt.Fprintln(log, terminal.Printable(nouns.RouteStatus(e.Route)))
 		case deploy.RouteReported:
@@ -48,5 +48,11 @@ func printEvents(log io.Writer) deploy.Observer {
 				line.draw("waiting for %s: %d ready", plural(awaited, "service"), len(ready))
 			}
 		}
+	}
+}
+
+func warn(log io.Writer, warnings ...string) {
+	for _, text := range warnings {
+		fmt.Fprintln(log, "warning:", terminal.Printable(text))
 	}
 }

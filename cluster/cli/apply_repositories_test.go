@@ -124,3 +124,22 @@ func TestApplyRefusesBadRepositories(t *testing.T) {
 		t.Errorf("a member compares a password: %v", err)
 	}
 }
+
+func TestScheduleThatNeverFires(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const never = "0 3 31 2 *"
+	for _, args := range [][]string{
+		{"apply", besideSecrets(t, "@yearly", never)},
+		{"update", "repository", "offsite", "--schedule", never},
+		{"apply", file(t, "workloads: [{name: w, kind: container, image: w}]\njobs: [{name: a, workload: w, schedule: '"+never+"'}]")},
+		{"create", "job", "b", "--workload", "w", "--schedule", never},
+		{"update", "job", "b", "--schedule", never},
+	} {
+		if got := ciao(t, args...); got.code != 0 || strings.Count(got.err, "never fires") != 1 {
+			t.Errorf("%q: %+v", args, got)
+		}
+	}
+	if got := ciao(t, "status"); !strings.Contains(got.out, "never fires") {
+		t.Errorf("status: %+v", got)
+	}
+}

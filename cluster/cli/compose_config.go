@@ -31,6 +31,7 @@ names the project's secrets, built images and uploaded folders, but does not con
 			if err != nil {
 				return err
 			}
+			warn(run.App.ErrWriter, project.Warnings...)
 			for _, note := range project.Notes {
 				notes(run.App.ErrWriter)(note)
 			}

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
@@ -17,7 +18,7 @@ func TestComposeRoutes(t *testing.T) {
 	const names, one = "list routes -f {{.name}}:{{.port}}", `^shop.example.org:80\n$`
 	enterProject(t, "shop", text)
 	says(t, 0, "compose config", `routes:\s+- host: shop.example.org\s+port: 80`)
-	says(t, 0, "compose up", `warning: https://shop.example.org is waiting: `, `web +created +running +https://shop.example.org\n`)
+	says(t, 0, "compose up", `note: service shop-web gets the URL https://shop.example.org, open to everybody`, `warning: https://shop.example.org is waiting: `, `web +created +running +https://shop.example.org\n`)
 	says(t, 0, "compose ps", `shop-web-1 .* https://shop.example.org\n`)
 	for _, line := range []string{"compose restart", "compose stop", "compose start"} {
 		says(t, 0, line)
@@ -42,8 +43,27 @@ func TestManifestRoutes(t *testing.T) {
 	says(t, 0, "apply -f "+file(t, works(t, "show", "service", "b", "-o", "yaml")), `service +b +unchanged`)
 
 	// The route moves to a service that is sent first.
-	says(t, 0, apply("- {name: a, workload: w, host: a.example, port: 80}\n- {name: b, workload: w}"), `^warning: [^\n]*\nKIND`, `b +changed +routes +1 will keep running`)
+	says(t, 0, apply("- {name: a, workload: w, host: a.example, port: 80}\n- {name: b, workload: w}"), `^note: service a gets the URL https://a.example,.*\nwarning: [^\n]*\nKIND`, `b +changed +routes +1 will keep running`)
 	says(t, 0, "list routes -f {{.service}}", `^a\n$`)
 	says(t, 0, apply("- {name: a, workload: w}"), `service a loses the route a.example`)
 	says(t, 0, "list routes -f {{.service}}", `^$`)
+}
+
+func TestLostProtectionsAreNamed(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `name: shop
+security_groups: [{name: g, outbound: none}]
+workloads: [{name: w, kind: container, image: w, %s}]
+services: [{name: a, workload: w, port: 80, routes: [{%s}]}]`
+	apply := func(workload, route string) string { return "apply -f " + file(t, fmt.Sprintf(text, workload, route)) }
+	says(t, 0, apply("security_groups: [g]", "host: a.example, allow: [10.0.0.0/8]"), `https://a.example, open to 10.0.0.0/8`)
+	says(t, 0, "update service a --remove-host a.example --host b.example --port 80") // keeps allow
+	says(t, 2, apply("security_groups: ", "host: b.example"), `security_groups: has no value`)
+	says(t, 0, apply("ports: [{port: 80}]", "host: b.example, allow: [10.0.0.0/8]")+" --dry-run", `warning: b.example .* bypasses`)
+	says(t, 0, apply("", "host: b.example"), `warning: b.example of service a becomes open to everybody`, `warning: service a leaves security group g`)
+
+	enterProject(t, "blog", "services: {web: {image: w, labels: {caddy.basicauth.me: x}, x-ciao: {host: c.example, port: 80}}}")
+	for _, line := range []string{"compose config", "compose up --dry-run"} {
+		says(t, 0, line, `warning: compose.yaml:1: .*basicauth`)
+	}
 }

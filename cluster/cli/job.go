@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/schedule"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -93,8 +94,9 @@ func (s *session) createJob() *cli.Command {
 			if err := f.applyTo(run, &request); err != nil {
 				return err
 			}
-			return shown(s, user, jobs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Job, error) {
+			return shown(s, user, jobs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
 				job, err := c.CreateJob(ctx, args[0], request)
+				warn(streams.Err, schedule.Warnings("job "+job.Name, job.ID, job.Schedule)...)
 				return job, workloads.hint(ctx, c, request.Workload, err)
 			})(run)
 		},
@@ -110,7 +112,7 @@ func (s *session) updateJob() *cli.Command {
 		Flags:        append(f.flags(), &cli.BoolFlag{Name: "take-over", Usage: "use its workload even if another project has replaced that"}),
 		BashComplete: s.complete(jobs),
 		Action: func(run *cli.Context) error {
-			return shown(s, user, jobs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Job, error) {
+			return shown(s, user, jobs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
 				guarded := c.Guarded()
 				job, err := guarded.Job(ctx, args[0])
 				if err != nil {
@@ -123,6 +125,7 @@ func (s *session) updateJob() *cli.Command {
 				if _, err := guarded.PutJob(ctx, args[0], request); err != nil {
 					return job, workloads.hint(ctx, c, request.Workload, err)
 				}
+				warn(streams.Err, schedule.Warnings("job "+job.Name, job.ID, request.Schedule)...)
 				return c.Job(ctx, job.ID)
 			})(run)
 		},

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/schedule"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -122,6 +123,7 @@ up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default
 					return r, err
 				}
 				r, err = s.ownerOfRepository(run, c).CreateRepository(ctx, request)
+				warn(streams.Err, schedule.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
 				switch file := run.String("password-file"); {
 				case generated && cluster.CauseOf(err) == cluster.CausePassword:
 					return r, also(fmt.Errorf("%w: a repository exists at that address, but %s does not; name the file with its password", cluster.ErrInvalid, file), os.Remove(file))
@@ -153,7 +155,7 @@ func (s *session) updateRepository() *cli.Command {
 			&cli.BoolFlag{Name: "take-over", Usage: "write to an attached repository, and apply --keep to its backups"}),
 		BashComplete: s.complete(repositories),
 		Action: func(run *cli.Context) error {
-			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (r api.Repository, err error) {
+			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
 				request := api.UpdateRepository{TakeOver: run.Bool("take-over")}
 				if request.RepositorySettings, err = repositorySettings(run, nil); err != nil {
 					return r, err
@@ -164,6 +166,7 @@ func (s *session) updateRepository() *cli.Command {
 					return r, err
 				}
 				r, err = s.ownerOfRepository(run, c).UpdateRepository(ctx, args[0], request)
+				warn(streams.Err, schedule.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
 				return r, repositories.hint(ctx, c, args[0], err)
 			})(run)
 		},

@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -43,6 +44,24 @@ func (p *Plan) check(ctx context.Context) error {
 		problems = append(problems, p.locate(refusal, requests))
 	}
 	return Unchanged(problems)
+}
+
+// relay passes on the controller's notes and warnings, except those that the user has seen.
+func (p *Plan) relay(steps api.Plan) {
+	var seen api.Plan
+	if earlier := p.options.Earlier; earlier != nil && earlier.deployment != nil {
+		seen = earlier.deployment.steps
+	}
+	for _, text := range steps.Notes {
+		if !slices.Contains(seen.Notes, text) {
+			p.options.Observer.Send(Note{Text: text})
+		}
+	}
+	for _, text := range steps.Warnings {
+		if !slices.Contains(seen.Warnings, text) {
+			p.options.Observer.Send(Warning{text})
+		}
+	}
 }
 
 // locate adds file and line to the refusal of a workload or of instances.

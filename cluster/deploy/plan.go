@@ -29,6 +29,8 @@ type Options struct {
 	Assumed   api.Assumed // images and secrets that exist by the time the plan is applied
 
 	Observer Observer
+	// Earlier is the plan that this one replaces, if any. Its remarks are not repeated.
+	Earlier *Plan
 	// Hint, if set, may add a suggestion to an error of the API. workload is the name that the
 	// request used, if known.
 	Hint func(workload string, err error) error

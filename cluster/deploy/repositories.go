@@ -37,6 +37,7 @@ func (p *Plan) checkRepositories(ctx context.Context) error {
 	if err != nil {
 		return &UnchangedError{fmt.Errorf("repositories: %w", err)}
 	}
+	p.relay(steps)
 	var problems config.Errors
 	for _, r := range steps.Refusals {
 		if within(r.Index, request.Repositories) {

@@ -28,12 +28,9 @@ func plannedSecurityGroups(groups []config.SecurityGroup) (planned []api.Planned
 	return planned
 }
 
-// warnOfSecurityGroups passes on the controller's warnings. It adds one for plain instances that
-// lack a group of their workload, because apply never changes those.
+// warnOfSecurityGroups warns of plain instances that lack a group of their workload, because apply
+// never changes those.
 func (p *Plan) warnOfSecurityGroups() {
-	for _, text := range p.deployment.steps.Warnings {
-		p.options.Observer.Send(Warning{text})
-	}
 	wanted := map[string][]string{} // by workload, until it has had its warning
 	for _, w := range p.files.Workloads {
 		wanted[w.Name] = w.Spec.SecurityGroups

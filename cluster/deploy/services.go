@@ -166,6 +166,7 @@ func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests [
 			}
 		}
 	}
+	p.relay(d.steps)
 	p.warnOfSecurityGroups()
 	if len(problems) == 0 {
 		return p.noteRemovedRoutes(ctx)

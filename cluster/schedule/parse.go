@@ -69,6 +69,26 @@ func Validate(spec cluster.JobSpec) error {
 	return append(problems, more...).Err()
 }
 
+// NeverFires reports whether a valid schedule has only dates that do not exist, such as 31
+// February. id is as in [ParseFor]; without it, random dates are assumed to exist.
+func NeverFires(id, text string) bool {
+	s, err := ParseFor(id, text, "")
+	if err != nil || !s.Next(time.Unix(0, 0)).IsZero() {
+		return false
+	}
+	parts := strings.Fields(text) // five, because all other forms fire
+	return id != "" || !strings.Contains(parts[2]+parts[3], "~")
+}
+
+// Warnings returns the warnings about the schedule of an owner such as "job report". One that never
+// fires is not an error, because people suspend a CronJob in that way.
+func Warnings(owner, id, text string) []string {
+	if !NeverFires(id, text) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the schedule %q of %s never fires, because no such date exists; correct the day or month, or remove the schedule", text, owner)}
+}
+
 func parseTimes(id, text string) (Schedule, error) {
 	lower := strings.ToLower(strings.TrimSpace(text))
 	parts := strings.Fields(cmp.Or(words[lower], lower))

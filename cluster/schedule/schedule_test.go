@@ -101,6 +101,23 @@ func TestDateThatNeverComes(t *testing.T) {
 	}
 }
 
+func TestNeverFires(t *testing.T) {
+	for text, want := range map[string]bool{
+		"0 3 31 2 *": true, "0~30 3 31 apr,jun *": true, "0 3 30 2 */2": true,
+		"0 3 29 2 */7": false, "0 3 31 2 mon": false, "0 3 29~31 2 *": false, "@every 1h": false, "": false,
+	} {
+		if got := NeverFires("", text); got != want {
+			t.Errorf("%q: got %t", text, got)
+		}
+	}
+}
+
+func TestRangesThatWrapAtTheirBounds(t *testing.T) {
+	if got, want := mustParse(t, "", "60-7/2 24-6 25-0 7-0 *"), mustParse(t, "", "0-7/2 0-6 25-31 7-12 *"); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestEvery(t *testing.T) {
 	s, since := mustParse(t, "", "@every 1h30m"), time.Date(2026, 1, 1, 0, 7, 0, 0, time.UTC)
 	if got := s.Next(since).Sub(since); got != 90*time.Minute {

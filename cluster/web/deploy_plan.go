@@ -20,6 +20,7 @@ type deployData struct {
 	Name, Profiles       string
 
 	Refusals, Notes []draft.Remark
+	Warnings        []string
 	Listings        []draft.Listing
 	Choices         []permission
 	Theirs          *theirEdit
@@ -89,7 +90,7 @@ func (r *request) deployPage(e *edit) (page, error) {
 	if e.review != nil || len(e.mistakes) > 0 {
 		data.Listings, data.Refusals, data.Notes = e.List(slices.Concat(e.mistakes, review.Refusals), review.Notes)
 	}
-	data.Choices = permissions(review, e.options)
+	data.Choices, data.Warnings = permissions(review, e.options), review.Warnings
 	if e.accepted() {
 		p.Title, data.Digest = "Plan for "+review.Name, review.Digest
 	}

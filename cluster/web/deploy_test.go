@@ -261,3 +261,17 @@ func TestDeployFormRefusesBadInput(t *testing.T) {
 	made(u.Client.CreateVolume(t.Context(), api.CreateVolume{Name: "data", SizeMiB: 1, Project: "old"}))(t)
 	u.Get("/t/blue/projects/old").Expect(t, http.StatusOK, "No files are stored", `href="/t/blue/new/project?name=old"`)
 }
+
+func TestPlanNamesURLsAndLostProtections(t *testing.T) {
+	t.Parallel()
+	c := webtest.New(t)
+	u := c.Serve(c.As(cluster.RoleMember, apiservertest.Blue))
+	text := "services:\n" + composeService("web", "nginx", "x-ciao: {host: a.example, port: 80}")
+	deployPlan(t, c, u, newProject(u, "shop", text).Press("Show plan").Expect(t, http.StatusOK, "https://a.example, open to everybody"))
+	made(u.Client.SetRoutes(t.Context(), "shop-web", []cluster.Route{{Host: "a.example", Port: 80, Allow: []string{"10.0.0.0/8"}}}))(t)
+
+	const warning = "becomes open to everybody"
+	newProject(u, "shop", text).Press("Show plan").Expect(t, http.StatusUnprocessableEntity, "if you allowed it", warning)
+	plan := u.Form(u.Get("/t/blue/projects/shop/edit")).Press("Show plan").Expect(t, http.StatusOK, `id="warnings"`, warning)
+	deployPlan(t, c, u, plan).Expect(t, http.StatusOK, warning)
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/schedule"
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
@@ -117,5 +118,5 @@ func createJob(r *request) (outcome, error) {
 		return outcome{}, err
 	}
 	job, err := r.Client.CreateJob(r.Context(), r.text("name"), api.PutJob{Workload: r.text("workload"), JobSpec: spec})
-	return jobPages.done(r, job, "was created"), err
+	return jobPages.done(r, job, "was created", schedule.Warnings("the job", job.ID, job.Schedule)...), err
 }

@@ -183,7 +183,10 @@ func (n nounPages[T]) itemForm(r *request, verb string, item T, command string, 
 }
 
 // done leads to an item's page, and says what has happened to it.
-func (n nounPages[T]) done(r *request, item T, what string) outcome {
+func (n nounPages[T]) done(r *request, item T, what string, warnings ...string) outcome {
+	for _, text := range warnings {
+		what += ". " + capitalized(text)
+	}
 	return outcome{to: r.Back(r.Path(n.Plural, n.ref(item))), notice: capitalized(n.word) + " " + n.Name(item) + " " + what + "."}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/schedule"
 )
 
 var repositoryPages = nounPages[api.Repository]{
@@ -164,15 +165,19 @@ func createRepository(r *request) (outcome, error) {
 	case repository.ReadOnly:
 		return repositoryPages.done(r, repository, "already existed, so it is attached read-only"), err
 	case err != nil || generated == "":
-		return repositoryPages.done(r, repository, "was created"), err
+		return repositoryPages.done(r, repository, "was created", scheduleWarnings(repository)...), err
 	}
 	return outcome{show: &page{
 		template: "repository-password.html",
 		Title:    "Repository " + repository.Name,
 		Section:  "repositories",
 		Crumbs:   repositoryPages.crumbs(r),
-		Data:     map[string]string{"Name": repository.Name, "Password": generated},
+		Data:     map[string]any{"Name": repository.Name, "Password": generated, "Warnings": scheduleWarnings(repository)},
 	}}, nil
+}
+
+func scheduleWarnings(r api.Repository) []string {
+	return schedule.Warnings("the repository", r.ID, r.Schedule)
 }
 
 func updateRepository(r *request) (outcome, error) {
@@ -181,7 +186,7 @@ func updateRepository(r *request) (outcome, error) {
 		return outcome{}, err
 	}
 	repository, err := r.Client.UpdateRepository(r.Context(), r.PathValue("ref"), api.UpdateRepository{RepositorySettings: settings})
-	return repositoryPages.done(r, repository, "was saved"), err
+	return repositoryPages.done(r, repository, "was saved", scheduleWarnings(repository)...), err
 }
 
 func takeOverRepository(r *request) (outcome, error) {

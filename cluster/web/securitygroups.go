@@ -192,11 +192,7 @@ func editSecurityGroup(r *request) (outcome, error) {
 }
 
 func savedSecurityGroup(r *request, name, what string, applied api.Applied) outcome {
-	done := securityGroupPages.done(r, api.SecurityGroup{Name: name, Tenant: r.Tenant.ID}, what)
-	for _, note := range applied.Notes {
-		done.notice += " " + capitalized(note) + "."
-	}
-	return done
+	return securityGroupPages.done(r, api.SecurityGroup{Name: name, Tenant: r.Tenant.ID}, what, applied.Notes...)
 }
 
 // memberForm returns the form that attaches or detaches an instance.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/schedule"
 )
 
 // VolumeFacts are what other rows say about a volume.
@@ -59,6 +60,8 @@ func Repository(r cluster.Repository, overdue bool) *cluster.Concern {
 	case len(last.Missed) > 0:
 		summary := fmt.Sprintf("its last run is incomplete, with %d of %d backed up", last.Done, last.Subjects)
 		return concern(cluster.Warning, cluster.CauseIncomplete, summary, last.Missed[0], last.Finished, show(again))
+	case schedule.NeverFires(r.ID, r.Schedule):
+		return concern(cluster.Warning, cluster.CauseOverdue, "its schedule never fires, because no such date exists", "", r.Rescheduled, show("Correct the day or month, or remove the schedule"))
 	case overdue && r.ReadOnly:
 		return concern(cluster.Warning, cluster.CauseOverdue, "its backups are overdue, because it is read-only", "", r.Succeeded, show("Take it over, or remove its schedule"))
 	case overdue:

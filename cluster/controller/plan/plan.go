@@ -56,7 +56,7 @@ type Plan struct {
 	Rollbacks              []service.Result
 
 	SecurityGroups, PrunedSecurityGroups []Step
-	Warnings                             []string
+	Notes, Warnings                      []string
 }
 
 // Step describes a service, job or security group before its change, and that change.
@@ -85,6 +85,7 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 	plan.Refusals, err = p.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
 		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
+		exposed := exposureOf(t.Tx, tenant)
 		p.rememberDeparted()
 		p.prune()
 		before, _ = state.Usages.Get(t.Tx, tenant) // without it, no step gets as far as a quota
@@ -102,6 +103,7 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 		t.each(RefusedRollback, len(request.Rollbacks), p.rollBack)
 		t.each(RefusedJob, len(request.Jobs), p.putJob)
 		t.createInstances(request.Instances)
+		plan.Notes, plan.Warnings = exposureOf(t.Tx, tenant).since(exposed)
 		p.concludeSecurityGroups()
 	})
 	for n, r := range plan.Refusals {

@@ -230,9 +230,11 @@ func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	return Outcome{Plan: p, Services: u.summarize(p, now, w)}, u.reportRoutes(ctx, now)
 }
 
-// newPlan checks the files against the cluster.
-func (u *upRun) newPlan(ctx context.Context) (*deploy.Plan, error) {
-	return deploy.NewPlan(ctx, u.client, u.project.Files, u.planOptions())
+// newPlan checks the files against the cluster. earlier is as in [deploy.Options].
+func (u *upRun) newPlan(ctx context.Context, earlier *deploy.Plan) (*deploy.Plan, error) {
+	options := u.planOptions()
+	options.Earlier = earlier
+	return deploy.NewPlan(ctx, u.client, u.project.Files, options)
 }
 
 func (u *upRun) planOptions() deploy.Options {
@@ -284,7 +286,7 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	if rotated || len(u.renewed) > 0 {
 		checked := p.ServiceSteps()
 		u.assumed = api.Assumed{}
-		if p, err = u.newPlan(ctx); err != nil {
+		if p, err = u.newPlan(ctx, p); err != nil {
 			if refused, ok := errors.AsType[*deploy.UnchangedError](err); ok {
 				err = refused.Err
 			}

@@ -162,5 +162,5 @@ func (u *upRun) plan(ctx context.Context) (*deploy.Plan, error) {
 	if err := u.before.delete(ctx, deleting); err != nil {
 		return nil, err
 	}
-	return u.newPlan(ctx)
+	return u.newPlan(ctx, nil)
 }

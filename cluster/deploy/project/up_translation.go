@@ -25,6 +25,9 @@ func (u *upRun) settle(ctx context.Context) error {
 	for n, note := range u.project.Notes {
 		u.before.Observer.Send(deploy.Note{Text: note, Place: u.project.NotePlaces[n]})
 	}
+	for _, text := range u.project.Warnings {
+		u.before.warn("%s", text)
+	}
 	return nil
 }
 

@@ -33,7 +33,8 @@ func Check(ctx context.Context, c *client.Client, s Source, o Options) (*Review,
 		}
 		if refusals, helped := overridden(review.Refusals, next.Refusals, override); helped {
 			o, review.Refusals = o.with(override), refusals
-			review.Steps, review.Orphans, review.Reverts, review.Notes = next.Steps, next.Orphans, next.Reverts, next.Notes
+			review.Steps, review.Orphans, review.Reverts = next.Steps, next.Orphans, next.Reverts
+			review.Notes, review.Warnings = next.Notes, next.Warnings
 		}
 	}
 	if len(review.Refusals) > 0 {
@@ -65,7 +66,9 @@ func try(ctx context.Context, c *client.Client, s Source, o Options) (*attempt, 
 		if _, open := event.(project.LeftOpen); open {
 			a.Open = true
 		}
-		if note, ok := noteOf(event); ok {
+		if warning, ok := event.(deploy.Warning); ok {
+			a.Warnings = append(a.Warnings, warning.Text)
+		} else if note, ok := noteOf(event); ok {
 			a.Notes = append(a.Notes, note)
 		}
 	}

@@ -118,3 +118,14 @@ func TestEditOfACopiedFolderIsRefused(t *testing.T) {
 		t.Errorf("after a change to a read-only mount, the plan is %q; want a change of shop-web", changes(review.Steps))
 	}
 }
+
+// The stored source lacks Traefik's configuration, which must not count as Traefik's default.
+func TestStoredSourceDoesNotPublishAHiddenService(t *testing.T) {
+	f := newFixture(t)
+	dir := checkout(t, "conf/traefik.yml", "providers: {docker: {exposedByDefault: false}}", "conf/web.env", "A=1", "compose.yaml", `x-ciao: {traefik_labels: true}
+services:
+  traefik: {image: traefik, profiles: [unused], volumes: ['./conf:/etc/traefik:ro']}
+  web: {image: web, env_file: conf/web.env, expose: [80], labels: ['traefik.http.routers.a.rule=Host("a.org")']}`)
+	f.mustUp(compose.Options{WorkingDir: dir}, project.UpOptions{})
+	f.refuses(Of(f.stored()), Options{}, Remark{File: "compose.yaml", Line: 4, Text: "Traefik may hide this service"})
+}

@@ -88,8 +88,8 @@ func TestIsolatedProjectOpensOnlyWithAWarning(t *testing.T) {
 	f.wantGroups(isolatedShop)
 
 	review := f.deploy(f.edit("compose.yaml", "internal: true", "internal: false"), Options{})
-	if !slices.ContainsFunc(review.Notes, func(r Remark) bool { return strings.HasPrefix(r.Text, "opening db:") }) {
-		t.Errorf("the notes are %+v", review.Notes)
+	if !slices.ContainsFunc(review.Warnings, func(text string) bool { return strings.HasPrefix(text, "opening db:") }) {
+		t.Errorf("the warnings are %q", review.Warnings)
 	}
 	f.wantGroups(openShop)
 

@@ -96,8 +96,6 @@ func noteOf(event deploy.Event) (Remark, bool) {
 	case deploy.Note:
 		file, line := config.SplitPlace(e.Place)
 		return Remark{File: file, Line: line, Text: strings.TrimPrefix(e.Text, e.Place+": ")}, true
-	case deploy.Warning:
-		return Remark{Text: e.Text}, true
 	}
 	return Remark{}, false
 }

@@ -17,9 +17,9 @@ func TestSecurityGroupsOfStoredManifest(t *testing.T) {
 	f.deploy(uploaded("m.yaml", manifest+last), Options{}, "security-group a created", "security-group b created", "security-group c created")
 
 	review := f.check(f.edit("m.yaml", last, "- {name: d, inbound: [{from: e}]}\n"), Options{})
-	warned := slices.ContainsFunc(review.Notes, func(r Remark) bool { return strings.Contains(r.Text, "group e, which does not exist") })
+	warned := slices.ContainsFunc(review.Warnings, func(text string) bool { return strings.Contains(text, "group e, which does not exist") })
 	if !warned || !slices.Equal(review.Orphans, []string{"security group c"}) {
-		t.Errorf("the notes are %+v, and the orphans %q", review.Notes, review.Orphans)
+		t.Errorf("the warnings are %q, and the orphans %q", review.Warnings, review.Orphans)
 	}
 
 	groups, err := f.c.SecurityGroups(t.Context())

@@ -86,6 +86,7 @@ type Review struct {
 	Orphans  []string // services and jobs that have left the files, and stay without Prune
 	Reverts  []Revert
 	Notes    []Remark
+	Warnings []string
 	Refusals []Remark
 
 	// Kept is the source as it will be stored: in UTF-8, without unused files, and with

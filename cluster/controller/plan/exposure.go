@@ -1,0 +1,158 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// exposure describes who can reach a tenant's services and jobs. A plan compares the whole tenant
+// before and after its steps, because requests can pass from one service's route to another's.
+type exposure struct {
+	routes  []exposedRoute
+	groups  map[string]cluster.SecurityGroup // by name
+	members map[string][]string              // names of groups, by "service NAME" or "job NAME"
+}
+
+type exposedRoute struct {
+	cluster.Route
+	service   string
+	published bool // its port is also reachable without the ingress
+}
+
+func exposureOf(r store.Reader, tenant string) exposure {
+	e := exposure{groups: map[string]cluster.SecurityGroup{}, members: map[string][]string{}}
+	for g := range state.SecurityGroups.By(r, state.ByTenant, tenant) {
+		e.groups[g.Name] = g
+	}
+	for j := range state.Jobs.By(r, state.ByTenant, tenant) {
+		e.members["job "+j.Name] = j.Recipe.Spec.SecurityGroups
+	}
+	for s := range state.Services.By(r, state.ByTenant, tenant) {
+		if s.Deleting {
+			continue
+		}
+		spec := s.Current.Spec
+		e.members["service "+s.Name] = spec.SecurityGroups
+		for _, route := range s.Spec.Routes {
+			e.routes = append(e.routes, exposedRoute{route, s.Name, route.Redirect == "" && publishes(spec, route.PortOf(spec))})
+		}
+	}
+	slices.SortFunc(e.routes, func(a, b exposedRoute) int {
+		return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a.service, b.service))
+	})
+	return e
+}
+
+func publishes(spec cluster.WorkloadSpec, port int) bool {
+	for _, p := range spec.Ports {
+		if cmp.Or(p.Protocol, cluster.TCP) == cluster.TCP && p.Port <= port && port < p.Port+p.Count() {
+			return true
+		}
+	}
+	return false
+}
+
+// serving returns the route that gets the requests for r's host and path. Among equals, it prefers
+// that of r's service.
+func (e exposure) serving(r exposedRoute) (best exposedRoute, found bool) {
+	for _, other := range e.routes {
+		matches := other.Host == r.Host && strings.HasPrefix(r.Path+"/", other.Path+"/")
+		if matches && (!found || len(other.Path) > len(best.Path) || other.Path == best.Path && other.service == r.service) {
+			best, found = other, true
+		}
+	}
+	return best, found
+}
+
+// since returns a note for each new URL, and a warning for each protection that has gone away.
+func (e exposure) since(before exposure) (notes, warnings []string) {
+	for _, now := range e.routes {
+		was, found := before.serving(now)
+		if !found || was.URL() != now.URL() || was.service != now.service || was.Redirect != "" && now.Redirect == "" {
+			notes = append(notes, fmt.Sprintf("service %s gets the URL %s, open to %s", now.service, now.URL(), clients(now.Allow)))
+		}
+		if found {
+			warnings = append(warnings, lostProtections(now.Name(), was, now)...)
+		}
+	}
+	for _, was := range before.routes {
+		if now, found := e.serving(was); found && now.Path != was.Path { // a shorter prefix takes over
+			warnings = append(warnings, lostProtections(was.Name(), was, now)...)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.groups)) {
+		if lifted := liftedDirections(before, e, []string{name}, []string{name}); lifted != "" {
+			warnings = append(warnings, fmt.Sprintf("security group %s no longer restricts %s connections", name, lifted))
+		}
+	}
+	for _, member := range slices.Sorted(maps.Keys(e.members)) {
+		left := slices.DeleteFunc(slices.Clone(before.members[member]), func(name string) bool { return slices.Contains(e.members[member], name) })
+		if lifted := liftedDirections(before, e, left, e.members[member]); lifted != "" {
+			warnings = append(warnings, fmt.Sprintf("%s leaves security group %s, so nothing restricts its %s connections", member, strings.Join(left, " and "), lifted))
+		}
+	}
+	return notes, warnings
+}
+
+// lostProtections compares the routes that serve a host and path before and after a change.
+func lostProtections(name string, was, now exposedRoute) (lost []string) {
+	add := func(format string, args ...any) {
+		lost = append(lost, fmt.Sprintf("%s of service %s ", name, now.service)+fmt.Sprintf(format, args...))
+	}
+	switch added := slices.DeleteFunc(slices.Clone(now.Allow), was.allows); {
+	case len(was.Allow) == 0:
+	case len(now.Allow) == 0:
+		add("becomes open to everybody; to keep it restricted to %s, give its route that `allow` list in the files", clients(was.Allow))
+	case len(added) > 0:
+		add("becomes open to more clients: %s", clients(added))
+	}
+	if len(was.Allow) > 0 && len(now.Allow) > 0 && now.published && !was.published {
+		add("gets its port published, which bypasses `allow`")
+	}
+	if now.Certificate == cluster.NoCertificate && was.Certificate != cluster.NoCertificate {
+		add("loses HTTPS, and is served unencrypted")
+	}
+	return lost
+}
+
+// allows reports whether an entry of the route's allow list contains a valid prefix.
+func (r exposedRoute) allows(prefix string) bool {
+	inner, _ := cluster.ParseClientPrefix(prefix)
+	return slices.ContainsFunc(r.Allow, func(entry string) bool {
+		outer, _ := cluster.ParseClientPrefix(entry)
+		return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+	})
+}
+
+func clients(allow []string) string { return cmp.Or(service.ListSome(allow, ", "), "everybody") }
+
+// liftedDirections names the directions that one of the old groups restricted before, and that none
+// of the current groups restricts afterwards.
+func liftedDirections(before, after exposure, old, current []string) string {
+	var lifted []string
+	wasInbound, wasOutbound := before.restricts(old)
+	inbound, outbound := after.restricts(current)
+	if wasInbound && !inbound {
+		lifted = append(lifted, "inbound")
+	}
+	if wasOutbound && !outbound {
+		lifted = append(lifted, "outbound")
+	}
+	return strings.Join(lifted, " and ")
+}
+
+func (e exposure) restricts(groups []string) (inbound, outbound bool) {
+	for _, name := range groups {
+		inbound = inbound || !e.groups[name].Inbound.IsZero()
+		outbound = outbound || !e.groups[name].Outbound.IsZero()
+	}
+	return inbound, outbound
+}
