@@ -39,12 +39,9 @@ func (m *Matching) Resolve(ctx huma.Context) []error {
 			lines = append(lines, value)
 		}
 	})
-	if len(lines) == 0 {
-		return nil
-	}
 	text := strings.Join(lines, ",")
 	tags, ok := entityTags(text)
-	if !ok {
+	if !ok || len(lines) > 0 && text == "" { // an unset variable must not turn the check off
 		return []error{&huma.ErrorDetail{Location: "header.If-Match", Value: text, Message: "write the ETag of an earlier answer, quotes included, or several with commas between them, or *"}}
 	}
 	m.tags = tags
@@ -58,10 +55,9 @@ func (m Matching) match() []controller.Tag { return m.tags }
 // 9110, sections 5.6.1 and 8.8.3).
 var listedTag = lazyregexp.New(`^[ \t]*(?:(W/)?"([^\x00-\x20"\x7f]*)")?[ \t]*(?:,|$)`)
 
-// entityTags parses a list of tags, and returns none for *. An empty list is invalid, so that an
-// unset variable does not turn the check off.
+// entityTags parses a list of tags, and returns none for * and for the empty text.
 func entityTags(text string) (tags []controller.Tag, ok bool) {
-	if strings.TrimSpace(text) == "*" {
+	if text == "" || strings.TrimSpace(text) == "*" {
 		return nil, true
 	}
 	for text != "" {

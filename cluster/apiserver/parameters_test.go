@@ -119,7 +119,11 @@ func TestBulkDeletionsSpareWhatIsNotSelected(t *testing.T) {
 		}
 	}
 
-	response, text := newProber(t, a, a.Operator(), "").send("DELETE", "/v1/events?tenant=green", "")
+	operator := newProber(t, a, a.Operator(), "")
+	if _, text := operator.send("POST", "/v1/certificates/revoke", `{"refs":["someone"],"all":true,"tenant":""}`); !strings.Contains(text, "body.tenant") {
+		t.Errorf("a revocation with an empty tenant: %s", text)
+	}
+	response, text := operator.send("DELETE", "/v1/events?tenant=green", "")
 	if response.StatusCode != http.StatusOK || !strings.Contains(text, `"count":0`) {
 		t.Errorf("deleting the events of a tenant that has none: %s %s", response.Status, text)
 	}

@@ -252,7 +252,6 @@ func TestBadRequests(t *testing.T) {
 		{"unknown path", "GET", "/v1/nothing", "", 404, ""},
 		{"unknown quota", "PUT", "/v1/tenants/blue/quota", `{"limits":{"x":"1"}}`, 403, "operator"},
 		{"too many", "POST", "/v1/instances?tenant=blue", `{"workload":"a","count":10001}`, 422, "body.count: expected number <= 10000"},
-		{"empty tenant of a revocation", "POST", "/v1/certificates/revoke", `{"refs":["ann"],"all":true,"tenant":""}`, 422, "body.tenant"},
 		{"bad label", "GET", "/v1/instances?tenant=blue&label==x", "", 422, "KEY=VALUE"},
 		{"huge body", "POST", "/v1/workloads?tenant=blue", `{"name":"` + strings.Repeat("a", 2<<20) + `"}`, 413, ""},
 	} {
