@@ -2,4 +2,4 @@
 # docs/operate/release-gate.md describes the format.
 skips:
   - test: volume/InCeph
-    reason: the gate's clusters have no Ceph; `make test-ceph` runs it
+    reason: the gate's clusters have no Ceph; `make test-all` runs it

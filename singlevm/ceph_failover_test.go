@@ -28,6 +28,7 @@ bootcmd:
 // TestCephFailover cuts off the node of a VM with `restart: any-node`. That node still reaches
 // Ceph, and its guest keeps trying to write.
 func TestCephFailover(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 // TestCephLiveMove moves a VM whose disks are all in Ceph there and back. Its first client is then
 // blocklisted, and its present one still writes.
 func TestCephLiveMove(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -36,6 +36,7 @@ const guestLimit = 3 * time.Minute // until an emulated guest on a busy machine 
 // volume, and gives it back. It takes its own along when its node is evacuated, and when that is
 // parted from the others and given up: there the old copy runs on, and is cut off.
 func TestCephOnTwoNodes(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -34,6 +34,7 @@ import (
 // an update, a secret's rotation and a rollback, although daemons are killed in each. The job runs
 // once through all of that, and the application outlives the node of its CNCI.
 func TestMachineApplication(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -21,6 +21,7 @@ import (
 // A container and a VM are backed up to S3 while daemons are killed. Another tenant attaches the
 // repository and restores from it, restic alone reads the same files, and damage is found.
 func TestMachineBackups(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

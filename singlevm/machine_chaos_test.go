@@ -50,6 +50,7 @@ const (
 //
 // CIAO_CHAOS_ROUNDS makes it longer, SEED another one.
 func TestMachineChaos(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -81,7 +82,7 @@ func TestMachineChaos(t *testing.T) {
 func chaosSetting(t *testing.T) int {
 	t.Helper()
 	text := os.Getenv("CIAO_CHAOS_ROUNDS")
-	if text == "" && testing.Short() {
+	if text == "" && !require.Running(t, require.TierRelease) {
 		return 2 * chaosTogether
 	}
 	if text == "" {

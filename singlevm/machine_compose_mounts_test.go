@@ -22,6 +22,7 @@ services:
 
 // Shells with terminals share written paths through different mounts, and one has 64 mounts.
 func TestMachineComposeMounts(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

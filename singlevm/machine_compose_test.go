@@ -26,6 +26,7 @@ import (
 // folder, and west in a named volume. A VM reaches both by name. They keep every row that Docker
 // Compose would keep, through down, edits, run, restart, evacuations and down -v.
 func TestMachineCompose(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -9,9 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
@@ -22,33 +20,23 @@ import (
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
 
-// A tenant on three nodes of a whole cluster, one of which has its CNCI, too: each of the others
-// has an entry for the other's instance, what these send to each other comes neither to the third
-// node nor to the CNCI, and the entry of an instance goes with it.
-func TestMachineNodesForwardStraight(t *testing.T) {
-	if require.RanOnOwnMachine(t) {
-		return
-	}
-	m := newMachine(t)
-	ctx, cancel := context.WithTimeout(t.Context(), commandLimit)
-	defer cancel()
-	m.must("setup", "--nodes", "3")
-	operator, blue := m.user(operatorName), m.user("blue")
-	nodes, err := operator.Nodes(ctx, "")
-	if err != nil || len(nodes) != 3 {
-		t.Fatalf("nodes are %v, %v", nodes, err)
-	}
+// forwardDirectly takes instances on different nodes, and checks two that are not beside the CNCI.
+// Each one's node has a forwarding entry for the other, their traffic passes neither the CNCI nor
+// its node, and the entry goes when the second is deleted.
+func (m *machine) forwardDirectly(ctx context.Context, blue *client.Client, ends []api.Instance) {
+	nodes, err := m.user(operatorName).Nodes(ctx, "")
+	require.NoError(m, err)
 	underlay := make(map[string]string)
-	var ends []api.Instance
 	for _, node := range nodes {
-		underlay[node.ID] = node.Underlay[0].String()
-		ends = append(ends, m.createOn(ctx, blue, node))
+		if len(node.Underlay) > 0 {
+			underlay[node.ID] = node.Underlay[0].String()
+		}
 	}
 	cnci := m.concentrator(ctx, ends[0].Subnet)
-	ends = slices.DeleteFunc(ends, func(i api.Instance) bool { return i.Node == cnci.Node })
+	ends = slices.DeleteFunc(ends, func(i api.Instance) bool { return i.Node == cnci.Node })[:2]
 	for i, from := range ends {
 		to := ends[1-i]
-		machinetest.Eventually(t, "an entry for "+to.Name, commandLimit, func() bool {
+		machinetest.Eventually(m, "an entry for "+to.Name, commandLimit, func() bool {
 			return strings.Contains(m.entries(from), to.MAC+" dst "+underlay[to.Node])
 		})
 	}
@@ -56,33 +44,11 @@ func TestMachineNodesForwardStraight(t *testing.T) {
 	m.passBy(cnci, ends[1], ends[0])
 
 	if _, err := blue.DeleteInstance(ctx, ends[1].ID); err != nil {
-		t.Fatal(err)
-	}
-	machinetest.Eventually(t, "the entry of a deleted instance to go", commandLimit, func() bool {
-		return !strings.Contains(m.entries(ends[0]), ends[1].MAC+" dst ")
-	})
-	m.cleanup()
-	m.restored("a cluster of three nodes")
-}
-
-// createOn makes an instance on a node.
-func (m *machine) createOn(ctx context.Context, c *client.Client, node api.Node) api.Instance {
-	m.Helper()
-	name := "on-" + node.ID[:8]
-	_, err := c.CreateWorkload(ctx, api.CreateWorkload{Name: name, Kind: cluster.KindContainer, Image: busyboxImage, Pull: cluster.PullNever,
-		Command: []string{"sleep", "3600"}, StopGrace: "1s",
-		Requirements: api.Requirements{VCPUs: 0.1, MemoryMiB: 32, Node: node.ID}})
-	if err != nil {
 		m.Fatal(err)
 	}
-	made, err := c.CreateInstances(ctx, api.CreateInstances{Workload: name, Name: name})
-	if err == nil {
-		made, err = c.Wait(ctx, made, client.Active, nil)
-	}
-	if err != nil {
-		m.Fatalf("create an instance on node %s: %v", node.ID, err)
-	}
-	return made[0]
+	machinetest.Eventually(m, "the entry of a deleted instance to go", commandLimit, func() bool {
+		return !strings.Contains(m.entries(ends[0]), ends[1].MAC+" dst ")
+	})
 }
 
 // entries are the forwarding entries of the instance's subnet on its node.

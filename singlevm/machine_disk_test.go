@@ -24,6 +24,7 @@ import (
 // refused, or waits, with one sentence; what runs runs on; nothing half-made is left; and when
 // there is room again all goes on by itself, even if the daemon died meanwhile.
 func TestMachineFullDisks(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -11,8 +11,9 @@ import (
 )
 
 // A tenant has an instance on each of eight nodes, and each reaches every other one, also when a
-// node has gone and another has come.
+// node has gone and another has come. Their traffic goes directly from node to node.
 func TestMachineEightNodes(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -41,6 +42,7 @@ func TestMachineEightNodes(t *testing.T) {
 	}
 	all[i] = m.active(ctx, blue, next)[0]
 	m.reachEachOther(all)
+	m.forwardDirectly(ctx, blue, all)
 	m.cleanup()
 	m.restored("eight nodes and cleanup")
 }

@@ -25,6 +25,7 @@ import (
 // The node with the CNCI loses its power, and later its network. Each time a stand-in serves the
 // instances of the other nodes until the CNCI is back, and nobody types a command.
 func TestMachineFailover(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

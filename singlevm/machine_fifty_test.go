@@ -30,6 +30,7 @@ var mortals = []string{"scheduler", "launcher", "controller", "cnci", "dockerd"}
 // Fifty containers of one request, and every daemon killed while they start: there are fifty, none
 // twice, and none after they are deleted.
 func TestMachineFiftyContainersUnderKills(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -37,6 +37,7 @@ import (
 // address moves. No request of any kind fails during 20 rolling updates, and another service's
 // WebSocket stays open.
 func TestMachineIngressFaults(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -29,6 +29,7 @@ import (
 
 // `setup --ingress` refuses a taken port, works on an existing cluster, and can be undone.
 func TestMachineSetupIngress(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -70,6 +71,7 @@ func TestMachineSetupIngress(t *testing.T) {
 // tenant gets the other's request, and only the application reaches its database, also after
 // reboots.
 func TestMachineIngress(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -45,6 +45,7 @@ func (m *machine) command(args ...string) *exec.Cmd {
 
 // What cannot work is refused in one sentence, before anything is made.
 func TestMachineRefusesBadInput(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -162,6 +163,7 @@ func (m *machine) smallDisk() string {
 
 // A daemon that was given what it cannot use ends, and says in one sentence what is wrong.
 func TestMachineDaemonRefuses(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

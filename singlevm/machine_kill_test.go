@@ -64,6 +64,7 @@ func (m *machine) killEverything() func() {
 // Whatever is killed at each step of setup and at random moments: cleanup leaves the machine as it
 // was.
 func TestMachineCleanupAfterKill(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -89,7 +90,7 @@ func TestMachineCleanupAfterKill(t *testing.T) {
 		round(fmt.Sprintf("step %d", step), what, func(a *attempt) { a.untilStep(step) })
 	}
 	moments := killedMoments
-	if testing.Short() {
+	if !require.Running(t, require.TierRelease) {
 		moments = 2 * len(catastrophes)
 	}
 	for i := range moments {

@@ -26,6 +26,7 @@ import (
 // asked for, in one QEMU or none, with the address, the MAC and the disk that it had; the quota is
 // exact, and nothing of it is left on the machine.
 func TestMachineVMUnderKills(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -57,6 +57,7 @@ var (
 // A node is lost with every shape of data on it. Whatever has a backup runs with that elsewhere,
 // and nothing else starts empty. When the node returns, its newer data can be undeleted.
 func TestMachineLostNode(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -25,6 +25,7 @@ const pageLimit = 20 * time.Minute
 // as a user at the keyboard would. docs/develop/testing.md says how a page marks what cannot run
 // here.
 func TestMachineManual(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -37,8 +38,9 @@ func TestMachineManual(t *testing.T) {
 }
 
 // TestDevelopmentVMManual types the commands of the page on ccloudvm that boot Debian. They take
-// many minutes where it is emulated, so `make test-systems` runs them.
+// many minutes where it is emulated, so they run only before a release.
 func TestDevelopmentVMManual(t *testing.T) {
+	require.Release(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -60,6 +62,7 @@ func TestDevelopmentVMManual(t *testing.T) {
 
 // TestMachineExamples follows the comment at the top of every file in examples.
 func TestMachineExamples(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

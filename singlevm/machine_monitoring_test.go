@@ -24,6 +24,7 @@ import (
 // Each daemon answers it, each alert and panel can be evaluated, and every metric that they name is
 // there.
 func TestMachineMonitoring(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t, unpackPrometheus) {
 		return
 	}

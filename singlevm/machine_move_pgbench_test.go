@@ -21,10 +21,13 @@ import (
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
 
-// TestMachinePgbenchMoves moves PostgreSQL under pgbench around three nodes twenty times, with a
-// random fault in half of the moves. -short makes four moves, CIAO_MOVES sets their number, and
+// TestMachinePgbenchMoves moves PostgreSQL under pgbench around three nodes four times, or twenty
+// in the release tier, with a random fault in half of the moves. CIAO_MOVES sets their number, and
 // SEED repeats a series.
+//
+//test:slots 2
 func TestMachinePgbenchMoves(t *testing.T) {
+	require.Slow(t)
 	onOwnMachine(t, "Container", func(t *testing.T) { playTour(t, postgresInContainer) })
 	onOwnMachine(t, "VM", func(t *testing.T) { playTour(t, postgresInVM) })
 }
@@ -48,7 +51,7 @@ func playTour(t *testing.T, launch func(*testing.T, *client.Client) *postgres) {
 		if moves, err = strconv.Atoi(text); err != nil || moves < 1 {
 			t.Fatalf("CIAO_MOVES is %q: give a whole number from 1", text)
 		}
-	} else if testing.Short() {
+	} else if !require.Running(t, require.TierRelease) {
 		moves = 4
 	}
 	m := newMachine(t)

@@ -26,7 +26,10 @@ workloads:
 `
 
 // TestMachineMove moves each kind of data between real nodes, without faults.
+//
+//test:slots 2
 func TestMachineMove(t *testing.T) {
+	require.Slow(t)
 	onOwnMachine(t, "Container", movesContainer)
 	onOwnMachine(t, "Volumes", movesVolumes)
 	onOwnMachine(t, "Disks", movesDisks)

@@ -22,6 +22,7 @@ import (
 // as it would be there, and what can heal heals. Partitions, evacuation and loss are bat's to
 // judge.
 func TestMachineNodes(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -63,8 +64,11 @@ func TestMachineNodes(t *testing.T) {
 }
 
 // TestMachineProvesDebian has a cluster prove itself with machines of Debian. Emulated they take
-// the processors for minutes, so `make test-long` runs it by itself.
+// the processors for minutes, so it runs alone.
+//
+//test:slots 5
 func TestMachineProvesDebian(t *testing.T) {
+	require.Release(t)
 	if require.RanOnOwnMachine(t, debianInCache) {
 		return
 	}

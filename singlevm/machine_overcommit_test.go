@@ -19,6 +19,7 @@ import (
 // What a cluster file says may be promised of a node is promised, and no more; the operator reads
 // that and what the node has.
 func TestMachineOvercommit(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -32,6 +32,7 @@ services:
 // TestMachinePause takes snapshots of a container and of a process, and kills the launcher in a
 // pause.
 func TestMachinePause(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

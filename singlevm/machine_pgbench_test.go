@@ -24,7 +24,10 @@ const pgbenchRounds = 3
 // resizes it, in a random order. Each copy is started and checked. The tables and the write-ahead
 // log are in different parts of a copy, so those must be from the same instant.
 // CIAO_PGBENCH_ROUNDS makes the series longer, and SEED repeats one.
+//
+//test:slots 2
 func TestMachinePgbench(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -22,6 +22,7 @@ import (
 // to since; what was deleted since is started again; what is younger is stopped and kept, and
 // deleted once the operator says that all is well.
 func TestMachineRestoredBackup(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

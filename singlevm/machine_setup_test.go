@@ -86,6 +86,7 @@ func (m *machine) whole(ctx context.Context, proof said) {
 
 // After a build, setup restarts what runs an old program, agents of CNCIs too; instances run on.
 func TestMachineNewProgram(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -130,6 +131,7 @@ func TestMachineNewProgram(t *testing.T) {
 
 // The Docker Engine puts its own rules first when it starts: the way out is there again afterwards.
 func TestMachineOutsideAfterEngineRestart(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -48,6 +48,7 @@ services:
 // A service's container with a VOLUME, and a VM, are rolled back and copied on a cluster of two
 // nodes. Daemons are killed during the container's rollbacks.
 func TestMachineSnapshots(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

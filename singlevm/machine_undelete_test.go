@@ -18,6 +18,7 @@ import (
 
 // Each command that docs/use/data.md lists deletes data, and undelete brings it back.
 func TestMachineUndelete(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

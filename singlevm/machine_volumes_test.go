@@ -28,6 +28,7 @@ const uploadSize = 32 << 20
 // controller or QEMU is killed at some moment of that. Each ends as it was asked for, with its
 // content whole; the quota is exact, and nothing is left on the disk.
 func TestMachineVolumesUnderKills(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
 )
@@ -17,6 +18,7 @@ import (
 // header or options changed, and then a good one. Either the connection ends in time, or a frame
 // arrives that the peer may send, with its own address. Other peers must not be affected.
 func TestEveryBitOfTheHeader(t *testing.T) {
+	require.Slow(t)
 	const version, message, reserved, options, end = 0, 8, 26, 28, 28 + 16 + 16
 	synctest.Test(t, func(t *testing.T) {
 		// short, since the certificates last an hour of the bubble

@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"os"
 	"os/exec"
@@ -22,18 +21,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
-)
-
-// idleVariable in the environment is how many connections TestIdleConnections has, in place of
-// fewConnections. It holds the server to its memory then, which is another's with the race
-// detector.
-const (
-	idleVariable   = "CIAO_IDLE_CONNECTIONS"
-	fewConnections = 500
-	// idleMemory is what a connection may cost the server, in KiB.
-	idleMemory = 40
 )
 
 // idleLimits are patient. All clients are one process here, and where others want the processors,
@@ -43,14 +33,9 @@ var idleLimits = ssntp.Limits{Silence: time.Minute, Handshake: time.Minute}
 // TestIdleConnections connects many clients, each with its own certificate. They must stay
 // connected while idle, be reachable afterwards, and leave nothing at the server when they go.
 func TestIdleConnections(t *testing.T) {
-	connections, memory := fewConnections, math.MaxInt
-	if number := os.Getenv(idleVariable); number != "" {
-		var err error
-		if connections, err = strconv.Atoi(number); err != nil {
-			t.Fatal(err)
-		}
-		memory = idleMemory
-	}
+	require.Slow(t)
+	const connections = 10_000
+	const memory = 40 // KiB that a connection may cost the server
 	dir := idleAuthority(t)
 	server := startIdle(t, "ssntp server", dir)
 	address, empty := server.line(t), resident(t, server)

@@ -1,5 +1,7 @@
 package ssntp_test
 
+//test:race push
+
 import (
 	"fmt"
 	"os"

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
 )
@@ -75,6 +76,7 @@ func recordVersion(at int) bool { return at == 1 || at == 2 }
 // TestEveryByteOfTheHandshake changes each byte that a client and a hub send each other before the
 // client's first frame has arrived. The connection must fail in time, and nothing may arrive.
 func TestEveryByteOfTheHandshake(t *testing.T) {
+	require.Slow(t)
 	for name, tamper := range map[string]func(*flipped) *flipper{
 		"to the hub":    func(c *flipped) *flipper { return &c.sent },
 		"to the client": func(c *flipped) *flipper { return &c.received },

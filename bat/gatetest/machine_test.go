@@ -24,7 +24,10 @@ const stepTime = 35 * time.Minute
 
 // TestMachineReleaseGate runs the gate, and so all of bat. Each shard gets a machine, and takes its
 // commands from the two CI systems in turn.
+//
+//test:slots 4
 func TestMachineReleaseGate(t *testing.T) {
+	require.Slow(t)
 	gates := []job{github(t, "release.yml")["gate"], gitlab(t)["gate"]}
 	for i := range gates[0].shards {
 		t.Run(fmt.Sprint("Shard", i+1), func(t *testing.T) {
@@ -41,6 +44,7 @@ func TestMachineReleaseGate(t *testing.T) {
 // TestMachineAcceptance is the part of the gate that fits into CI: the suites that prove the most
 // with several nodes. TestMachineSetupVerifyCleanup covers each kind of instance on one node.
 func TestMachineAcceptance(t *testing.T) {
+	require.Push(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -54,6 +58,7 @@ func TestMachineAcceptance(t *testing.T) {
 }
 
 func TestMachineGateStopsASkippedSuite(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -65,6 +70,7 @@ func TestMachineGateStopsASkippedSuite(t *testing.T) {
 
 // TestMachineOwnImages: a cluster that `ciao init` made has no public workloads or images.
 func TestMachineOwnImages(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -83,6 +89,7 @@ func TestMachineOwnImages(t *testing.T) {
 const faultyProgram = checkout + "/bin/faulty/ciao"
 
 func TestMachineGateStopsAFault(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t, buildFaultyCiao) {
 		return
 	}
@@ -118,6 +125,7 @@ func buildFaultyCiao(t *testing.T) {
 
 // TestMachinePackages runs the job that follows the gate.
 func TestMachinePackages(t *testing.T) {
+	require.Slow(t)
 	require.Machine(t)
 	require.Command(t, "dpkg-deb")
 	packages := github(t, "release.yml")["packages"]

@@ -17,7 +17,10 @@ import (
 // TestDevelopmentVMCiao is a developer's day: a VM with a cluster is created, which answers on the
 // host, is proven and judged; the controller is built anew on the host, and the running cluster
 // takes it over.
+//
+//test:slots 4
 func TestDevelopmentVMCiao(t *testing.T) {
+	require.Slow(t)
 	p := build(t)
 	checkout, err := filepath.Abs("../..")
 	if err != nil {
@@ -41,7 +44,7 @@ func TestDevelopmentVMCiao(t *testing.T) {
 		t.Error("the guest did not find the host's image tiny, and built its own")
 	}
 	first := p.authority(checkout, "ciao")
-	if !testing.Short() {
+	if require.Running(t, require.TierRelease) {
 		timed("verify", "run", "ciao", "--", "sudo", "singlevm", "verify")
 	}
 	timed("a container and a process", "run", "ciao", "--", "sh", "-ec", processAsksContainer)

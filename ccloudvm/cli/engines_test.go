@@ -12,6 +12,7 @@ import (
 // TestDevelopmentVMEngines sets up one guest as the workloads docker and podman say, both on Debian
 // 13, and runs a container by each engine.
 func TestDevelopmentVMEngines(t *testing.T) {
+	require.Release(t)
 	p := build(t)
 	t.Cleanup(func() { p.call("", "delete", "--all") })
 	podman, err := os.ReadFile("../../workloads/ccloudvm/podman.yaml")
@@ -38,6 +39,7 @@ $0 run --rm local/echo /bin/echo hello`
 // TestDevelopmentVMGo compiles with the toolchain of the workload ciao-go. It leaves out the
 // cluster, and imports nothing, because compiling Go's runtime takes minutes under emulation.
 func TestDevelopmentVMGo(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	p := build(t)
 	t.Cleanup(func() { p.call("", "delete", "--all") })

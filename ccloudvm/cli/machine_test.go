@@ -82,6 +82,7 @@ func (p *binary) must(args ...string) string {
 
 // TestDevelopmentVMDebian12 takes a real guest through its whole life.
 func TestDevelopmentVMDebian12(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	p := build(t)
 	src, odd := filepath.Join(p.dir, "entwürfe"), filepath.Join(p.dir, "My Projects (old)")

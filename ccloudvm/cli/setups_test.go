@@ -5,12 +5,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestDevelopmentVMSetUps: a plain cloud-config whose set-up restarts the guest in its middle, and
 // fails twice, makes a machine that is ready when it was resumed. All that it gets comes through a
 // proxy that wants a password.
 func TestDevelopmentVMSetUps(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	p := build(t)
 	t.Cleanup(func() { p.call("", "delete", "--all") })

@@ -18,6 +18,7 @@ import (
 // TestDevelopmentVMWebProject types the manual's walk-through of a web project with a file watcher
 // and SQLite. The mount has the options of earlier releases until a restart.
 func TestDevelopmentVMWebProject(t *testing.T) {
+	require.Slow(t)
 	// Not parallel: the page passes no --hostip, and other tests have their own data directories,
 	// so they could choose the same address.
 	p := build(t)

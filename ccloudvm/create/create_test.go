@@ -1,5 +1,7 @@
 package create
 
+//test:tier push
+
 import (
 	"context"
 	"errors"

@@ -123,6 +123,7 @@ setsid sh -c 'killall udhcpc; ip link set eth0 down; ip link set eth0 address "$
 // TestDevelopmentVMLayer: an instance goes on from the memory that another left, and neither has
 // anything of what the other did since.
 func TestDevelopmentVMLayer(t *testing.T) {
+	require.Slow(t)
 	m := testManager(t)
 	folder := t.TempDir()
 	t.Setenv(templates.Variable, folder)

@@ -13,6 +13,7 @@ import (
 // TestDevelopmentVMImage makes the base image the way a machine without a download site does, or
 // finds it in the shared store from a former run.
 func TestDevelopmentVMImage(t *testing.T) {
+	require.Slow(t)
 	require.Guest(t)
 	s, err := image.Open("")
 	if err != nil {
@@ -40,6 +41,7 @@ func TestDevelopmentVMImage(t *testing.T) {
 
 // TestDevelopmentVMTiny makes the tiny image as root or as an ordinary user.
 func TestDevelopmentVMTiny(t *testing.T) {
+	require.Release(t)
 	require.Guest(t)
 	s, err := image.Open(t.TempDir())
 	if err != nil {

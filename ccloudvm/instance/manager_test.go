@@ -1,5 +1,7 @@
 package instance
 
+//test:tier push
+
 import (
 	"context"
 	"fmt"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestNetworkAddresses: whoever is in a network has an address of its own there, and keeps it.
@@ -133,6 +134,7 @@ func TestNetworksOfStoppedInstances(t *testing.T) {
 // TestDevelopmentVMNetwork: guests find each other by name and reach each other, the one that
 // joined later, too, and whoever carried the frames.
 func TestDevelopmentVMNetwork(t *testing.T) {
+	require.Slow(t)
 	m := testManager(t)
 	tinyGuest(t, m, "one", "lab")
 	tinyGuest(t, m, "two")

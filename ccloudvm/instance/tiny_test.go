@@ -101,6 +101,7 @@ func paused(t *testing.T, m *Manager, name string) {
 // TestDevelopmentVMVerbs does to one guest what people do to theirs while it runs and when it is
 // off.
 func TestDevelopmentVMVerbs(t *testing.T) {
+	require.Slow(t)
 	m := testManager(t)
 	tinyGuest(t, m, "vm", "lab")
 	ctx := t.Context()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // childDirectory and childContent turn the test binary into a process that uploads a file again and
@@ -51,6 +52,7 @@ func child(directory, file string) error {
 // is the beginning of it, or all of it as a blob; the next process goes on from there, and at the
 // end nothing else is left.
 func TestKilledAtAnyMoment(t *testing.T) {
+	require.Slow(t)
 	data := archive(t, "one", "two", "three", string(bytes.Repeat([]byte("four "), 2000)))
 	file, directory := filepath.Join(t.TempDir(), "content"), t.TempDir()
 	if err := os.WriteFile(file, data, 0o600); err != nil {

@@ -1,5 +1,7 @@
 package cli_test
 
+//test:tier push
+
 import (
 	"bytes"
 	"encoding/json"

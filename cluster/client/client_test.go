@@ -1,5 +1,7 @@
 package client_test
 
+//test:race push
+
 import (
 	"context"
 	"crypto/tls"

@@ -1,5 +1,7 @@
 package cnci
 
+//test:race push
+
 import (
 	"context"
 	"fmt"

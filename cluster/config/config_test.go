@@ -1,5 +1,7 @@
 package config
 
+//test:race release
+
 import (
 	"errors"
 	"os"

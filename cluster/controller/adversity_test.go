@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -63,6 +64,7 @@ func (w *world) insist(what string, request func() error) {
 
 // Whichever single frame is lost, the story ends the same.
 func TestAnyFrameMayBeLost(t *testing.T) {
+	require.Slow(t)
 	for _, operand := range []ssntp.Operand{ssntp.Place, ssntp.Placed, ssntp.Start, ssntp.Stop, ssntp.Delete, ssntp.Configure,
 		ssntp.InstanceState, ssntp.Inventory, ssntp.NodeConnected, ssntp.RequestInventory, ssntp.ConcentratorState} {
 		t.Run(operand.String(), func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestTogetherFollowsTheFirst(t *testing.T) {
@@ -166,6 +167,7 @@ func TestStoppedAfterAnotherTookItsNode(t *testing.T) {
 // random order, with a scheduler that does not keep instances of a group apart, and checks the
 // groups all the time.
 func TestGroupsHoldUnderRandomRequests(t *testing.T) {
+	require.Slow(t)
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inWorld(t, func(w *world) {

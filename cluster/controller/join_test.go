@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -182,6 +183,7 @@ func forged(t *testing.T, csr []byte) []byte {
 }
 
 func TestTokensAreForgotten(t *testing.T) {
+	require.Slow(t)
 	inWorld(t, func(w *world) {
 		old, _, err := w.c.CreateToken(w.ctx, time.Hour)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -211,6 +212,7 @@ func (w *world) on(node string) (n int) {
 // Two hundred subnets on eight nodes: everybody knows everything, a change is told once to each
 // node that has the subnet, and a node that returns is told what it missed in a few messages.
 func TestManySubnetsOnManyNodes(t *testing.T) {
+	require.Slow(t)
 	inWorld(t, func(w *world) {
 		const many, each = 200, 8
 		for n := range each - 1 {

@@ -1,5 +1,7 @@
 package daemon
 
+//test:race push
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,7 @@
 package edge
 
+//test:tier push
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,7 @@
 package imagecache
 
+//test:race push
+
 import (
 	"bytes"
 	"crypto/sha256"

@@ -1,5 +1,7 @@
 package ingress
 
+//test:race push
+
 import (
 	"bufio"
 	"cmp"

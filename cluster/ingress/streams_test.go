@@ -169,9 +169,7 @@ func TestUpload(t *testing.T) {
 }
 
 func TestUploadOfGigabytes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it sends 2 GiB")
-	}
+	require.Slow(t) // it sends 2 GiB
 	testUpload(t, 2, 2<<30+1)
 }
 

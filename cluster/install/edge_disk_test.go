@@ -82,6 +82,7 @@ func paddedImages(t *testing.T, paddingMiB map[string]int) (host string) {
 
 // TestMachineEdgeDisk fills a member's disk offer in each way that a guest has.
 func TestMachineEdgeDisk(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

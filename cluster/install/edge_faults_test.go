@@ -39,6 +39,7 @@ type faultyEdge struct {
 // TestMachineEdgeFaults checks against the Docker Engine that no container runs twice and none is
 // forgotten, through kills, a partition, reboots and packet loss.
 func TestMachineEdgeFaults(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

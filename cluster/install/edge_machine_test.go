@@ -38,15 +38,16 @@ iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
 iptables -P INPUT DROP
 `
 
-// TestMachineEdge follows CARAVELA's README on five hosts, or on three with -short. Containers
+// TestMachineEdge follows CARAVELA's README on five hosts, or on three for a push. Containers
 // reach each other before and after the first member is lost, those of different askers only at
 // published ports, and exit leaves nothing.
 func TestMachineEdge(t *testing.T) {
+	require.Push(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
 	count := 5
-	if testing.Short() {
+	if !require.Running(t, require.TierSlow) {
 		count = 3
 	}
 	machines, docker := computers(t, count), dockerEngine(t)
@@ -83,7 +84,7 @@ func TestMachineEdge(t *testing.T) {
 	}
 	askersAreIsolated(t, docker, first, fast)
 	fast = memberFollowsItsAddress(t, docker, first, fast)
-	if !testing.Short() {
+	if require.Running(t, require.TierSlow) {
 		colocatedPairWorks(t, first)
 	}
 	spreadPairWorks(t, first)
@@ -91,7 +92,7 @@ func TestMachineEdge(t *testing.T) {
 
 	t.Log("the first member is lost, and another joins with its token")
 	first.losesPower()
-	if !testing.Short() { // dials then time out instead of being refused
+	if require.Running(t, require.TierSlow) { // dials then time out instead of being refused
 		shell(t, "ip link set port1 nomaster")
 	}
 	late.edge("join", fast.address, token)

@@ -28,6 +28,7 @@ right:
 // TestMachineEdgePorts connects from real containers: published ports are open when run returns and
 // after restarts, and nothing else is.
 func TestMachineEdgePorts(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -34,6 +34,7 @@ const jobSleep = "0.701"
 // of them. No acknowledged write is lost, no job runs twice, and no instance exists twice.
 // CIAO_CHAOS_SEED repeats the order of the faults.
 func TestMachineControllersUnderFaults(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -58,7 +59,7 @@ func TestMachineControllersUnderFaults(t *testing.T) {
 	s.promote()
 
 	faults := slices.Concat(controllerFaults, controllerFaults)
-	if !testing.Short() {
+	if require.Running(t, require.TierRelease) {
 		faults = slices.Repeat(faults, 3)
 	}
 	for _, n := range random.Perm(len(faults)) {

@@ -39,6 +39,7 @@ jobs:
 // it with one saved login while its first machine is destroyed, is replaced, and the quorum is
 // lost.
 func TestMachineFirstMachineDies(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t, func(t *testing.T) { machinetest.BuildRelease(t, loneRelease) }) {
 		return
 	}

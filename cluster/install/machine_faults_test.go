@@ -22,6 +22,7 @@ import (
 // TestMachineComesBack takes a cluster through what happens to machines over the years. After each
 // fault, the commands of the manual make it whole.
 func TestMachineComesBack(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
@@ -126,6 +127,7 @@ func (c computer) hasReady(ctx context.Context, ids map[string]string) {
 // TestMachineLeaveKeepsData: a machine with user data only leaves with --force, whether or not its
 // controller answers, and the last one saves the store.
 func TestMachineLeaveKeepsData(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -45,6 +45,7 @@ workloads:
 // TestMachineLeaveWithData empties a node that has a Compose project, a VM and a detached volume
 // with one command, and it leaves without --force. The node that got them leaves with --with-data.
 func TestMachineLeaveWithData(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -61,6 +61,7 @@ workloads:
 // TestMachineRestoreCluster destroys a cluster of three machines, and restores it on others with
 // every row of its last backup. Then one of those is lost, and returns with newer data.
 func TestMachineRestoreCluster(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

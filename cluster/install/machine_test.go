@@ -69,6 +69,7 @@ func (c computer) once(ctx context.Context, args ...string) string {
 // they change: they become one, two tenants have instances on all of them which reach their own,
 // the world and nobody else, and nothing is left when they have left.
 func TestMachineJoinAndLeave(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -32,6 +32,7 @@ done
 
 // TestMachineNetworkFaults follows the advice of each refusal until the machines are a cluster.
 func TestMachineNetworkFaults(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -98,6 +99,7 @@ func bare(b *testing.B, d driver.Driver, starts []payload.Start) {
 
 // Thousands of simulated instances in one launcher: created, counted, listed in parts, and deleted.
 func TestThousandsOfInstances(t *testing.T) {
+	require.Slow(t)
 	const count = 2000
 	w := newWorld(t)
 	n := w.node()

@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -189,6 +190,7 @@ func (d *desire) change(random *rand.Rand) {
 // Whatever the moment at which the launcher is killed, its successor brings everything to what the
 // controller wants.
 func TestKilledAtAnyMoment(t *testing.T) {
+	require.Slow(t)
 	rounds := 40
 	if testing.Short() {
 		rounds = 8

@@ -1,5 +1,7 @@
 package launcher_test
 
+//test:race push
+
 import (
 	"context"
 	"errors"

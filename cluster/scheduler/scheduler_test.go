@@ -1,5 +1,7 @@
 package scheduler_test
 
+//test:race push
+
 import (
 	"context"
 	"fmt"

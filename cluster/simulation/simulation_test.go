@@ -1,5 +1,7 @@
 package simulation_test
 
+//test:tier push
+
 import (
 	"errors"
 	"os"

@@ -1,5 +1,7 @@
 package store_test
 
+//test:race push
+
 import (
 	"bytes"
 	"context"

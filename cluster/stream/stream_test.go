@@ -1,5 +1,7 @@
 package stream_test
 
+//test:race push
+
 import (
 	"bytes"
 	"context"

@@ -1,5 +1,7 @@
 package web_test
 
+//test:tier push
+
 import (
 	"cmp"
 	"errors"

@@ -42,9 +42,6 @@ func RanOnOwnMachine(t *testing.T, before ...func(*testing.T)) bool {
 		prepare(t)
 	}
 	args := []string{os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v", "-test.count=1"}
-	if testing.Short() {
-		args = append(args, "-test.short")
-	}
 	ctx := t.Context()
 	if deadline, set := t.Deadline(); set {
 		args = append(args, "-test.timeout="+time.Until(deadline.Add(-10*time.Second)).String())

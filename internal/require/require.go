@@ -1,7 +1,9 @@
-// Package require lets a test say what it needs from the machine.
+// Package require lets a test declare its tier, and what it needs from the machine.
+//
+// [Push], [Slow] or [Release] is the first statement of a test that `make test` leaves out.
 //
 // A test that lacks what it needs is skipped with the reason, so that `go test ./...` is useful on
-// any machine. A lane that owns a need (make test does) names it in the environment variable
+// any machine. The make targets install what tests need, and name it in the environment variable
 // REQUIRE, a comma-separated list of root, docker, qemu, ceph, reflinks, browser, commands, or all:
 // there the missing need is a failure, and nothing can be skipped unseen.
 package require
@@ -63,15 +65,15 @@ func QEMU(t testing.TB) {
 func Ceph(t testing.TB) {
 	t.Helper()
 	if !owned("ceph") {
-		t.Skip("this test starts a Ceph cluster (run `make test-ceph`)")
+		t.Skip("this test starts a Ceph cluster (run `make test-all`)")
 	}
 	Root(t)
 	QEMU(t)
-	programs(t, "ceph", "`make test-ceph` does it", "ceph-mon", "ceph-osd", "monmaptool", "ceph-authtool", "ceph", "rbd")
+	programs(t, "ceph", "`make test-all` installs it", "ceph-mon", "ceph-osd", "monmaptool", "ceph-authtool", "ceph", "rbd")
 	// It complains of the one or the other: QEMU lists drivers that are not installed, too.
 	out, _ := exec.CommandContext(t.Context(), "qemu-img", "info", "--image-opts", "driver=rbd,pool=none,image=none,conf=/nowhere").CombinedOutput()
 	if bytes.Contains(out, []byte("Unknown")) {
-		Lack(t, "ceph", "QEMU has no driver for RBD (`make test-ceph` installs it)")
+		Lack(t, "ceph", "QEMU has no driver for RBD (`make test-all` installs it)")
 	}
 }
 
@@ -95,7 +97,7 @@ func programs(t testing.TB, need, advice string, names ...string) {
 func Machine(t testing.TB) {
 	t.Helper()
 	if !owned("machine") {
-		t.Skip("this test needs the machine for itself (run `make test-machine`)")
+		t.Skip("this test needs the machine for itself (run `make test-all`)")
 	}
 	Root(t)
 }
@@ -150,7 +152,7 @@ func Fill(t testing.TB, directory string, left int64) (free func()) {
 func Guest(t testing.TB) {
 	t.Helper()
 	if !owned("machine") {
-		t.Skip("this test boots whole virtual machines (run `make test-vm`)")
+		t.Skip("this test boots whole virtual machines (run `make test-all`)")
 	}
 	QEMU(t)
 	Command(t, "mmdebstrap")

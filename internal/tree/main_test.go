@@ -1,5 +1,7 @@
 package tree_test
 
+//test:tier push
+
 import (
 	"fmt"
 	"os"

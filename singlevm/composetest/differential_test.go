@@ -63,12 +63,13 @@ func TestManualListsTheDifferences(t *testing.T) {
 // TestDockerCompose plays a script that meets every intended difference, and then random sequences.
 // CIAO_COMPOSE_SEED is the seed of the first sequence, and CIAO_COMPOSE_SEQUENCES their number.
 func TestDockerCompose(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t, unpackCompose) {
 		return
 	}
 	m := newMachine(t)
 	sequences, steps := 12, 40
-	if testing.Short() {
+	if !require.Running(t, require.TierRelease) {
 		sequences, steps = 1, 15
 	}
 	if os.Getenv("CIAO_COMPOSE_SEED") == "" {

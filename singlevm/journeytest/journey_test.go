@@ -24,6 +24,7 @@ func TestMain(m *testing.M) { browsertest.Main(m) }
 // An invited member deploys nginx, an application and PostgreSQL from a pasted Compose file, ships
 // a broken update, finds it on the overview, reads the log and rolls back. No row is lost.
 func TestJourney(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}

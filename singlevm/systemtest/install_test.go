@@ -22,6 +22,7 @@ const (
 // TestSystemWithoutCheckout: who has no checkout installs the programs with `go install`, and they
 // do the rest.
 func TestSystemWithoutCheckout(t *testing.T) {
+	require.Release(t)
 	require.Guest(t)
 	programs, _ := installed(t)
 	for _, program := range []string{"ciao", "singlevm", "bat", "ccloudvm"} {
@@ -43,6 +44,7 @@ func TestSystemWithoutCheckout(t *testing.T) {
 
 // TestSystemDevelopmentVMAlone: who has only ccloudvm gets a cluster of its release.
 func TestSystemDevelopmentVMAlone(t *testing.T) {
+	require.Release(t)
 	require.Guest(t)
 	programs, environment := installed(t)
 	user := exec.CommandContext(t.Context(), "sh", "-ec", `mkdir alone && cp "$0/ccloudvm" alone/

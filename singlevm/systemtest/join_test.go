@@ -43,6 +43,7 @@ func (m *member) mac() string     { return fmt.Sprintf("52:54:00:00:00:%02x", m.
 // That holds through an upgrade and a reboot of each, which for one is a power cut in the middle of
 // its upgrade. Nothing is left when they have left.
 func TestSystemJoin(t *testing.T) {
+	require.Release(t)
 	require.Guest(t)
 	// VMs run on the machines with Debian 12: see virtualises.
 	all := []*member{{number: 1, suite: "trixie", ufw: true}, {number: 2, suite: "bookworm"}, {number: 3, suite: "bookworm"}}

@@ -14,8 +14,14 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-func TestOwnTestsDebian12(t *testing.T) { ownTests(t, "bookworm") }
-func TestOwnTestsDebian13(t *testing.T) { ownTests(t, "trixie") }
+func TestOwnTestsDebian12(t *testing.T) {
+	require.Release(t)
+	ownTests(t, "bookworm")
+}
+func TestOwnTestsDebian13(t *testing.T) {
+	require.Release(t)
+	ownTests(t, "trixie")
+}
 
 // ownTests runs what `make test` runs, as far as it depends on the system: the tests that need
 // root, a Docker Engine, QEMU or other programs, and the one of a whole cluster. They are compiled

@@ -35,6 +35,7 @@ const installVariable = "CIAO_SYSTEMTEST_INSTALL"
 // TestSystemPackages installs what ciao takes in a new system of each Debian. A busybox that needs
 // libraries is there already, as Debian's installer leaves it.
 func TestSystemPackages(t *testing.T) {
+	require.Release(t)
 	require.Guest(t)
 	require.Root(t)
 	self, err := os.Executable()

@@ -20,9 +20,18 @@ import (
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
 
-func TestSystemDebian12(t *testing.T)       { system(t, "bookworm") }
-func TestSystemDebian13(t *testing.T)       { system(t, "trixie") }
-func TestSystemDebianUnstable(t *testing.T) { system(t, "sid") }
+func TestSystemDebian12(t *testing.T) {
+	require.Release(t)
+	system(t, "bookworm")
+}
+func TestSystemDebian13(t *testing.T) {
+	require.Release(t)
+	system(t, "trixie")
+}
+func TestSystemDebianUnstable(t *testing.T) {
+	require.Release(t)
+	system(t, "sid")
+}
 
 // system is the first hour of a user, on a clean machine.
 func system(t *testing.T, suite string) {

@@ -17,6 +17,7 @@ import (
 // last release, and takes them through a package upgrade, updates and a reboot. The service has a
 // route and a security group. An edge member is a whole cluster, so one guest is enough.
 func TestSystemUpgradeDebian13(t *testing.T) {
+	require.Release(t)
 	require.Guest(t)
 	t.Parallel()
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{

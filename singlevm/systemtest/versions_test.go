@@ -20,6 +20,7 @@ const firstRelease = "58271d7"
 
 // TestVersionsControllerFirst upgrades a cluster of the first release daemon by daemon.
 func TestVersionsControllerFirst(t *testing.T) {
+	require.Release(t)
 	if require.RanOnOwnMachine(t, buildFirstRelease) {
 		return
 	}
@@ -42,6 +43,7 @@ func TestVersionsControllerFirst(t *testing.T) {
 
 // TestVersionsNodesFirst does so the other way round.
 func TestVersionsNodesFirst(t *testing.T) {
+	require.Release(t)
 	if require.RanOnOwnMachine(t, buildFirstRelease) {
 		return
 	}
@@ -56,6 +58,7 @@ func TestVersionsNodesFirst(t *testing.T) {
 
 // TestVersionsSetup upgrades all daemons as docs/operate/upgrade.md says.
 func TestVersionsSetup(t *testing.T) {
+	require.Release(t)
 	if require.RanOnOwnMachine(t, buildFirstRelease) {
 		return
 	}

@@ -1,5 +1,7 @@
 package supply
 
+//test:tier push
+
 import (
 	"bytes"
 	"crypto/rand"

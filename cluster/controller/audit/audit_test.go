@@ -1,5 +1,7 @@
 package audit
 
+//test:race push
+
 import (
 	"bytes"
 	"context"

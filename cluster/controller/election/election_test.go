@@ -1,5 +1,7 @@
 package election
 
+//test:race push
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,7 @@
 package loop
 
+//test:race push
+
 import (
 	"context"
 	"errors"

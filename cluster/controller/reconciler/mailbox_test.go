@@ -1,5 +1,7 @@
 package reconciler
 
+//test:race push
+
 import (
 	"fmt"
 	"testing"

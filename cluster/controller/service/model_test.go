@@ -17,12 +17,29 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestModel checks the guarantees of docs/use/services.md on seeded random sequences of requests
 // and faults. CIAO_MODEL_SEQUENCES sets their number, and CIAO_MODEL_SEED tells the story of one.
 func TestModel(t *testing.T) {
-	first, sequences := 0, 1000
+	if testing.Short() {
+		testModel(t, 0, 50)
+	} else {
+		testModel(t, 0, 1000)
+	}
+}
+
+func TestModelLong(t *testing.T) {
+	require.Slow(t)
+	if require.Running(t, require.TierRelease) {
+		testModel(t, 0, 100_000)
+	} else {
+		testModel(t, 0, 10_000)
+	}
+}
+
+func testModel(t *testing.T, first, sequences int) {
 	if n, err := strconv.Atoi(os.Getenv("CIAO_MODEL_SEQUENCES")); err == nil {
 		sequences = n
 	}

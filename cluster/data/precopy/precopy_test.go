@@ -1,5 +1,7 @@
 package precopy
 
+//test:tier push
+
 import (
 	"context"
 	"crypto/sha256"

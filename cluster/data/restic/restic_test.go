@@ -1,5 +1,7 @@
 package restic_test
 
+//test:tier push
+
 import (
 	"bytes"
 	"context"

@@ -45,6 +45,7 @@ func asTenant(t *testing.T, settings task.Repository, resolved string) *restic.R
 }
 
 func TestS3(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	server, content := restictest.S3(t), random(1<<20)
 	settings := server.Repository
@@ -81,6 +82,7 @@ func TestS3(t *testing.T) {
 }
 
 func TestS3WrongSettings(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	server, runner := restictest.S3(t), restictest.Runner(t)
 	plain := strings.Replace(server.Front(t, false, passAll).Address, "http:", "https:", 1)
@@ -108,6 +110,7 @@ func TestS3WrongSettings(t *testing.T) {
 }
 
 func TestS3FailsMidway(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	server := restictest.S3(t)
 	secret := server.Repository.Access.SecretAccessKey

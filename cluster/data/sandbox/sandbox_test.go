@@ -1,5 +1,7 @@
 package sandbox
 
+//test:tier push
+
 import (
 	"bufio"
 	"context"

@@ -1,5 +1,7 @@
 package task
 
+//test:tier push
+
 import (
 	"context"
 	"io"

@@ -1,5 +1,7 @@
 package transfer_test
 
+//test:tier push
+
 import (
 	"bytes"
 	"context"

@@ -1,5 +1,7 @@
 package worker
 
+//test:tier push
+
 import (
 	"bytes"
 	"context"

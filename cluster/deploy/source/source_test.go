@@ -1,5 +1,7 @@
 package source
 
+//test:tier push
+
 import (
 	"context"
 	"errors"

@@ -16,6 +16,7 @@ func TestConformance(t *testing.T) {
 
 // TestConformanceLoss runs what takes the engine away, on an engine of its own.
 func TestConformanceLoss(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "in order": syscall.SIGTERM} {
 		t.Run(name, func(t *testing.T) {

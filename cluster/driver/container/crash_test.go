@@ -62,7 +62,10 @@ func (unheard) WriteHeader(int)                {}
 // The launcher dies after each step of a change of volumes, alone or with the engine. Whether the
 // next launcher finishes the change, reverts it or deletes the instance, nothing is lost or left.
 func TestCrashWhileVolumesChange(t *testing.T) {
-	require.Machine(t)
+	require.Slow(t)
+	if require.RanOnOwnMachine(t) {
+		return
+	}
 	engine := newPrivateEngine(t)
 	n := newNode(t, engine.host)
 	image := n.image(t, declaring("/srv/db", "/cache"), 0)

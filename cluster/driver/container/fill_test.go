@@ -43,6 +43,7 @@ func (n *node) commit(t *testing.T, instance driver.Instance, reference string, 
 // An empty volume begins with what the image has at its target, and the image's user may write to
 // it, whoever that is and whatever the image has there.
 func TestVolumeFromImage(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNode(t, "")
 	const files = `mkdir -p /data/sub /closed; echo kept >/data/sub/a; ln /data/sub/a /data/b; ln -s sub/a /data/c; chmod 700 /data/sub

@@ -1,5 +1,7 @@
 package container_test
 
+//test:tier push
+
 import (
 	"context"
 	"crypto/rand"

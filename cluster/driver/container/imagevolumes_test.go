@@ -7,6 +7,7 @@ import (
 )
 
 func TestStatusReportsImageVolumes(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNode(t, "")
 	image := n.image(t, declaring("/srv/db"), 2)

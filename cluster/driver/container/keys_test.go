@@ -21,6 +21,7 @@ import (
 
 // The keys work together, and still do after a restart and in a container that replaces the first.
 func TestContainerKeys(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	require.Root(t)
 	n := newNode(t, "")

@@ -92,6 +92,7 @@ func TestSlowFollower(t *testing.T) {
 
 // The follower connects when the program has ended.
 func TestWholeLog(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	require.Root(t)
 	n := newNode(t, "")

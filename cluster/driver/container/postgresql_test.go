@@ -26,7 +26,10 @@ import (
 // events in random order while a client inserts rows. SEED repeats a run, and CIAO_CHAOS_ROUNDS
 // says how often each event strikes.
 func TestPostgreSQLKeepsEveryRow(t *testing.T) {
-	require.Machine(t)
+	require.Slow(t)
+	if require.RanOnOwnMachine(t) {
+		return
+	}
 	seed := setting(t, "SEED", rand.Uint64())
 	t.Logf("SEED=%d", seed)
 	order := rand.New(rand.NewPCG(seed, 0))

@@ -191,6 +191,7 @@ func wantFile(t *testing.T, v driver.Volume, name, want string) {
 
 // A VOLUME behaves like any other directory of the root, wherever volumes are attached.
 func TestImageVolume(t *testing.T) {
+	require.Slow(t)
 	t.Parallel() // it mostly waits for the engine
 	require.Docker(t)
 	n := newNode(t, "")
@@ -271,6 +272,7 @@ func TestImageVolume(t *testing.T) {
 // Earlier releases let the engine mount an anonymous volume inside an attached one. Its data stays
 // where the program expects it.
 func TestImageVolumeOfEarlierRelease(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNetworkedNode(t)
 	c, outer := n.changing(t, n.image(t, declaring("/srv/db"), 0)), emptyVolume(t, "/srv")
@@ -299,6 +301,7 @@ func TestImageVolumeOfEarlierRelease(t *testing.T) {
 // Layers do not pile up, and a container at the engine's limit of 125 can still change. Flattening
 // keeps files, their metadata and the image's settings.
 func TestAnyNumberOfVolumeChanges(t *testing.T) {
+	require.Slow(t)
 	t.Parallel() // it mostly waits for the engine
 	require.Docker(t)
 	n := newNode(t, "")
@@ -322,6 +325,7 @@ func TestAnyNumberOfVolumeChanges(t *testing.T) {
 // An image cannot pose as another instance, claim a volume, run a health check or burden the
 // engine.
 func TestImageConfiguration(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNode(t, "")
 	victim := n.changing(t, n.image(t, declaring("/srv/db"), 0))

@@ -1,5 +1,7 @@
 package process_test
 
+//test:tier push
+
 import (
 	"context"
 	"crypto/rand"

@@ -105,6 +105,7 @@ func TestContainerImage(t *testing.T) {
 
 // An empty volume begins with what the image has there, and is its user's to write to.
 func TestVolumeFromImage(t *testing.T) {
+	require.Slow(t)
 	require.Command(t, "busybox")
 	busybox, err := os.ReadFile("/bin/busybox")
 	if err != nil {

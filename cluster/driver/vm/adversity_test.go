@@ -109,6 +109,7 @@ func (b bench) hears(t *testing.T, id, words string) {
 }
 
 func TestFrozenQEMUIsReported(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	b.attended(t)
 	changes := b.Watch(t.Context())
@@ -269,6 +270,7 @@ func TestUnusableImages(t *testing.T) {
 // by UEFI, too; started again it has on its disk what was written in its first life; and its panic
 // is known.
 func TestTinyGuest(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	tiny := tinyImage(t)
 	for name, change := range map[string]func(*cluster.WorkloadSpec){

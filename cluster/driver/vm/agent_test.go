@@ -131,6 +131,7 @@ func (o copyOrder) run(ctx context.Context, d *Driver, id string) error {
 // The launcher is killed in each phase, at many points in time. The next launcher's monitor, or the
 // next copy, must clean up completely.
 func TestKilledWhileCopying(t *testing.T) {
+	require.Slow(t)
 	directory, _ := require.Disk(t, 300<<20)
 	c := newCounter(t, directory, withAgent)
 	machine := c.carrier(c.instance.ID)

@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // blocks are the volumes that a machine's QEMU has as devices, the nodes of its block layer that
@@ -204,6 +205,7 @@ func (b bench) killedAfter(t *testing.T, id string, do func(*qemu.Monitor) error
 // TestKilledWhileAttaching: the launcher is killed at many moments of it. Its successor has the
 // machine get the volume once, with one file.
 func TestKilledWhileAttaching(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	self, err := os.Executable()
 	if err != nil {

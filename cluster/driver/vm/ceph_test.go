@@ -24,6 +24,7 @@ import (
 
 // TestVolumesInCeph runs everything on one Ceph cluster, which takes seconds to make.
 func TestVolumesInCeph(t *testing.T) {
+	require.Slow(t)
 	c := cephtest.Start(t)
 	disks, err := ceph.Open(ceph.Config{Pool: cephtest.Pool, Configuration: c.Configuration, User: cephtest.User, Keyring: c.Keyring})
 	if err != nil {

@@ -27,6 +27,7 @@ func configured(t *testing.T, instance *driver.Instance) (want string) {
 // TestTinyIsConfigured: the setup comes before the user's own bootcmd. In the next boot the secrets
 // are there again, and a file that was edited stays.
 func TestTinyIsConfigured(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	instance := b.instance()
 	want := configured(t, &instance)

@@ -1,5 +1,7 @@
 package vm
 
+//test:tier push
+
 import (
 	"context"
 	"fmt"

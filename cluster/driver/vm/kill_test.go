@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/driver/drivertest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // launcherEnvironment has the test binary be a launcher that does an order and is killed meanwhile.
@@ -68,6 +69,7 @@ func launch(description string) error {
 // other time. Its successor brings the machine where it is wanted, never with a second QEMU, and a
 // delete leaves nothing.
 func TestKilledAtEveryStep(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	self, err := os.Executable()
 	if err != nil {

@@ -211,6 +211,7 @@ func (c counter) at(t *testing.T, b bench, instance driver.Instance) counter {
 }
 
 func TestMigrationWithStop(t *testing.T) {
+	require.Slow(t)
 	c := newCounter(t, t.TempDir(), nil)
 	c.advances(t, 0)
 	target := newBench(t)
@@ -246,6 +247,7 @@ func TestMigrationWithStop(t *testing.T) {
 }
 
 func TestMigrationThereAndBack(t *testing.T) {
+	require.Slow(t)
 	c := newCounter(t, t.TempDir(), nil)
 	last := c.advances(t, 0)
 	other := newBench(t)
@@ -277,6 +279,7 @@ func TestMigrationThereAndBack(t *testing.T) {
 }
 
 func TestMigrationFailures(t *testing.T) {
+	require.Slow(t)
 	c := newCounter(t, t.TempDir(), nil)
 	last := c.advances(t, 0)
 	target := newBench(t)
@@ -352,6 +355,7 @@ func TestMigrationFailures(t *testing.T) {
 // The launcher dies while QEMU waits to switch over, and the next one's monitor resumes the guest.
 // That guest was started without padding, so QEMU before 9.0 needs it paused all along.
 func TestMigrationOfUnpaddedGuest(t *testing.T) {
+	require.Slow(t)
 	b, target := newBench(t), newBench(t)
 	instance := b.instance()
 	t.Cleanup(func() { b.Delete(context.Background(), instance.ID) })
@@ -394,6 +398,7 @@ func TestMigrationOfUnpaddedGuest(t *testing.T) {
 
 // The guest has every optional device, a gap in its disk ports, and keeps changing its memory.
 func TestMigrationOfTinyGuest(t *testing.T) {
+	require.Slow(t)
 	for _, firmware := range []cluster.Firmware{cluster.BIOS, cluster.UEFI} {
 		t.Run(string(firmware), func(t *testing.T) {
 			t.Parallel()

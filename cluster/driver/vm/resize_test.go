@@ -56,6 +56,7 @@ func TestDisksGrow(t *testing.T) {
 }
 
 func TestTinySeesItsNewSize(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	instance, data := b.instance(), volume(t, "data")
 	needs := &instance.Spec.Requirements

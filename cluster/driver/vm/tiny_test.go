@@ -49,6 +49,7 @@ func tinyImage(t *testing.T) *driver.Image {
 
 // TestTinySeed: the image tiny reads a seed as cloud-init does, and names disks as udev does.
 func TestTinySeed(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	instance, data, more := b.instance(), volume(t, "data"), volume(t, "more")
 	instance.Spec.Requirements.MemoryMiB, instance.Spec.CloudInit = 128, tinySeed

@@ -1,5 +1,7 @@
 package host
 
+//test:race push
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,7 @@
 package peer
 
+//test:race push
+
 import (
 	"context"
 	"crypto/x509"

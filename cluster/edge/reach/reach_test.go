@@ -1,5 +1,7 @@
 package reach_test
 
+//test:race push
+
 import (
 	"context"
 	"errors"

@@ -1,5 +1,7 @@
 package firewall
 
+//test:tier push
+
 import (
 	"fmt"
 	"regexp"

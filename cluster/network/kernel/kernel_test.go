@@ -1,5 +1,7 @@
 package kernel_test
 
+//test:tier push
+
 import (
 	"testing"
 

@@ -1,5 +1,7 @@
 package placement_test
 
+//test:race release
+
 import (
 	"fmt"
 	"math/rand/v2"

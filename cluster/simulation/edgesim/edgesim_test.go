@@ -1,5 +1,8 @@
 package edgesim_test
 
+//test:race release
+//test:tier push
+
 import (
 	"context"
 	"errors"

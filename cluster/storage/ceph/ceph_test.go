@@ -28,6 +28,7 @@ const note = "from an image"
 // TestCeph runs everything on one cluster, which takes seconds to make. Each part has a namespace
 // of its own.
 func TestCeph(t *testing.T) {
+	require.Slow(t)
 	c := cephtest.Start(t)
 	disks := []cluster.VolumeContent{cluster.ContentDisk}
 	t.Run("Conformance", func(t *testing.T) {

@@ -52,6 +52,7 @@ const manyFiles = 200
 // volume is there whole or not at all, nothing else is left, and what it was copied from is as it
 // was.
 func TestKilledAtAnyMoment(t *testing.T) {
+	require.Slow(t)
 	require.Root(t)
 	require.Command(t, "qemu-img")
 	require.Command(t, "qemu-io")

@@ -1,5 +1,7 @@
 package local
 
+//test:tier push
+
 import (
 	"archive/tar"
 	"bytes"

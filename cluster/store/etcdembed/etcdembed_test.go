@@ -1,5 +1,7 @@
 package etcdembed_test
 
+//test:tier push
+
 import (
 	"context"
 	"log/slog"

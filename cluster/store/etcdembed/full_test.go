@@ -55,6 +55,7 @@ func TestQuota(t *testing.T) {
 }
 
 func TestRewritesDoNotFillTheQuota(t *testing.T) {
+	require.Slow(t)
 	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 20 << 20})
 	db := openOn(t, s)
 	fill := strings.Repeat("x", 250_000)

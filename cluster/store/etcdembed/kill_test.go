@@ -19,6 +19,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // The variables make a copy of the test binary a writer on a data directory.
@@ -197,6 +198,7 @@ func (s *spawned) check(t *testing.T, dir string) {
 // TestKillWriting kills a process in the middle of its writes, again and again on the same
 // directory.
 func TestKillWriting(t *testing.T) {
+	require.Slow(t)
 	dir := quickDirectory(t)
 	total := 0
 	for range 8 {
@@ -217,6 +219,7 @@ func TestKillWriting(t *testing.T) {
 
 // TestKillStarting kills a process while it makes a new data directory or opens an old one.
 func TestKillStarting(t *testing.T) {
+	require.Slow(t)
 	for round := range 15 {
 		dir := t.TempDir()
 		for range 3 {

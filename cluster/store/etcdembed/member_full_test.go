@@ -9,11 +9,13 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestReplicatedDisksFill: the first member whose disk is full stops. The second stays for the
 // quorum, and both that are left accept only writes that make room.
 func TestReplicatedDisksFill(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g, ctx := newGroup(t, brisk), t.Context()
 	g.directory = func() string { return filepath.Join(smallDisk(t, 320<<20), "data") }
@@ -74,6 +76,7 @@ func TestReplicatedDisksFill(t *testing.T) {
 // TestReplicatedHistoryIsCompacted: the leader counts what is written through a follower. If that
 // comes too fast and fills the quota, all members recover.
 func TestReplicatedHistoryIsCompacted(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g := newGroup(t, steady)
 	g.quota = 20 << 20
@@ -109,6 +112,7 @@ func TestReplicatedHistoryIsCompacted(t *testing.T) {
 // TestReplicatedDefragmentation: the leader waits for another member's turn, and hands over before
 // its own.
 func TestReplicatedDefragmentation(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g := newGroup(t, steady)
 	g.grow(2)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // The variables make a copy of the test binary a member.
@@ -60,6 +61,7 @@ func (m *member) interrupt() {
 }
 
 func TestReplicatedKilledWhileSharingAndJoining(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g := newGroup(t, brisk)
 	first, second := g.machine(), g.machine()

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/cluster/store/storetest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // replicated opens each store on the next member.
@@ -42,12 +43,14 @@ func (r *replicated) Compact(ctx context.Context) error {
 }
 
 func TestReplicatedConformance(t *testing.T) {
+	require.Slow(t)
 	storetest.Run(t, func(t *testing.T) storetest.Shared { return &replicated{members: newGroup(t, steady).grow(3)} })
 }
 
 // TestReplicatedFromLoneAndBack shares a store that is too old for its log to bring newcomers up
 // to date, and later moves it to another machine.
 func TestReplicatedFromLoneAndBack(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g, ctx := newGroup(t, steady), t.Context()
 	first, second, third := g.machine(), g.machine(), g.machine()
@@ -94,6 +97,7 @@ func TestReplicatedFromLoneAndBack(t *testing.T) {
 // TestReplicatedLeaderIsReplaced kills the leader under writers, and puts a new machine in its
 // place.
 func TestReplicatedLeaderIsReplaced(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g := newGroup(t, brisk)
 	g.grow(3)
@@ -149,6 +153,7 @@ func TestReplicatedLeaderIsReplaced(t *testing.T) {
 // TestReplicatedQuorumIsLostAndRestored: a survivor says that it has no quorum, and its rows become
 // a new store, which the former members cannot reach.
 func TestReplicatedQuorumIsLostAndRestored(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g, ctx := newGroup(t, brisk), t.Context()
 	g.grow(3)
@@ -195,6 +200,7 @@ func TestReplicatedQuorumIsLostAndRestored(t *testing.T) {
 // TestReplicatedHandOver: a closed leader has a successor at once, and a member at a new address
 // catches up, although it needs a snapshot for that.
 func TestReplicatedHandOver(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g := newGroup(t, steady)
 	g.grow(3)
@@ -219,6 +225,7 @@ func TestReplicatedHandOver(t *testing.T) {
 // TestReplicatedMemberLosesItsFiles: it neither becomes an empty store nor returns under its old
 // id. It can join anew at its address, and messages for its old id stop nobody.
 func TestReplicatedMemberLosesItsFiles(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	g, ctx := newGroup(t, steady), t.Context()
 	first := g.grow(1)[0]

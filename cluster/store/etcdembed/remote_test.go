@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
 	"github.com/ciaocloud/ciao/cluster/store/storetest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // remote is stores that reach an etcd over a connection, one client each, as controllers that share
@@ -54,6 +55,7 @@ func (r remote) Backend() store.Backend {
 }
 
 func TestRemoteConformance(t *testing.T) {
+	require.Slow(t)
 	storetest.Run(t, func(t *testing.T) storetest.Shared { return startRemote(t) })
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func config(t *testing.T, dir string) etcdembed.Config {
@@ -142,6 +143,7 @@ func TestRestoreOverADamagedStore(t *testing.T) {
 // TestRestoreKilled has the directory as it is after a kill at each point: there is the old store
 // or the new one.
 func TestRestoreKilled(t *testing.T) {
+	require.Slow(t)
 	oldDir, newDir := t.TempDir(), t.TempDir()
 	restore(t, oldDir, "old", false)
 	restore(t, newDir, "new", false)

@@ -42,7 +42,7 @@ func browser(t testing.TB) context.Context {
 	t.Helper()
 	program := packages.Chromium()
 	if program == "" {
-		require.Lack(t, "browser", "Chromium is not installed (`make test-browser` installs it)")
+		require.Lack(t, "browser", "Chromium is not installed (`singlevm install --browser` installs it)")
 	}
 	chromium.once.Do(func() {
 		options := append(chromedp.DefaultExecAllocatorOptions[:],

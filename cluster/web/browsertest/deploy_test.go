@@ -35,9 +35,7 @@ volumes:
 
 // No link leads to these pages, so TestEveryPage does not see them.
 func TestDeployPages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("package web tests these pages without a browser")
-	}
+	require.Slow(t) // package web tests these pages without a browser
 	t.Parallel()
 	html := filepath.Join(t.TempDir(), "html")
 	require.NoError(t, os.MkdirAll(filepath.Join(html, "img"), 0o755))

@@ -2,6 +2,8 @@
 
 package browsertest
 
+//test:tier push
+
 import (
 	"fmt"
 	"io"

@@ -10,13 +10,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/web/webtest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// TestEveryPage opens the pages that a crawl finds. With -short it opens each route only for the
-// first who reaches it. Without, it opens each for everybody to whom it looks different, and saves
-// screenshots.
+// TestEveryPage opens the pages that a crawl finds, each route for the first visitor who reaches
+// it. The release tier opens each for everybody to whom it looks different, and saves screenshots.
 func TestEveryPage(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
+	thorough := require.Running(t, require.TierRelease)
 	full, empty := webtest.New(t).Fill().FillData(), webtest.New(t)
 	seen, contents := map[string]bool{}, map[string]bool{}
 	for _, visitor := range []struct {
@@ -30,16 +32,16 @@ func TestEveryPage(t *testing.T) {
 		{"no-role", full.Serve(full.As("", ""))},
 		{"empty", empty.AsOperator()},
 	} {
-		if testing.Short() && visitor.name != "operator" && visitor.name != "no-role" {
+		if !thorough && visitor.name != "operator" && visitor.name != "no-role" {
 			continue
 		}
-		if !testing.Short() || visitor.name == "no-role" {
+		if thorough || visitor.name == "no-role" {
 			clear(seen)
 		}
 		var paths []string
 		for _, p := range visitor.user.Crawl() {
 			kind := p.Kind()
-			if testing.Short() { // a list of all tenants is mostly the same as that of one
+			if !thorough { // a list of all tenants is mostly the same as that of one
 				kind = strings.Replace(p.Route, "/t/{tenant}", "", 1)
 			}
 			if seen[kind] || len(p.Elements()) == 0 {
@@ -67,6 +69,7 @@ var (
 // Long words neither widen the page nor make it log errors.
 func TestHostileTextFitsOnAPhone(t *testing.T) {
 	t.Parallel()
+	thorough := require.Running(t, require.TierSlow)
 	operator := webtest.New(t).FillHostile().AsOperator()
 	tab := NewTab(t)
 	seen := map[string]bool{}
@@ -75,7 +78,7 @@ func TestHostileTextFitsOnAPhone(t *testing.T) {
 		kind := p.Route
 		if strings.Contains(main, "x-injected") {
 			kind += " with markup"
-		} else if testing.Short() || !strings.Contains(p.HTML, webtest.LongName) {
+		} else if !thorough || !strings.Contains(p.HTML, webtest.LongName) {
 			continue
 		}
 		if seen[kind] || len(p.Elements()) == 0 || strings.HasPrefix(p.Path, "/t/blue") || strings.HasPrefix(p.Path, "/t/green") {
@@ -89,7 +92,7 @@ func TestHostileTextFitsOnAPhone(t *testing.T) {
 			if overflow := tab.Overflow(); overflow != "" {
 				t.Errorf("%s, %s: %s", name, view.Name, overflow)
 			}
-			if !testing.Short() {
+			if thorough {
 				tab.Screenshot(name + "." + view.Name)
 			}
 		}
@@ -109,9 +112,10 @@ func inTwoTabs(t *testing.T, name string, paths []string, visit func(tab *Tab, p
 	}
 }
 
-// check tests the open page in each view, and without -short saves its screenshots.
+// check tests the open page in each view, and in the release tier saves its screenshots.
 func (tab *Tab) check(name string) {
 	tab.t.Helper()
+	thorough := require.Running(tab.t, require.TierRelease)
 	for _, view := range []View{Phone, Dark, Light} {
 		tab.View(view)
 		found := []string{tab.Overflow(), tab.Clipped()}
@@ -119,7 +123,7 @@ func (tab *Tab) check(name string) {
 			found = append(found, tab.MenuOverflow())
 		}
 		switch {
-		case view == Light, view == Phone && !testing.Short():
+		case view == Light, view == Phone && thorough:
 			found = append(found, tab.Axe()...)
 		case view == Dark:
 			found = append(found, tab.Axe("color-contrast", "link-in-text-block")...)
@@ -129,7 +133,7 @@ func (tab *Tab) check(name string) {
 				tab.t.Errorf("%s, %s: %s", name, view.Name, problem)
 			}
 		}
-		if !testing.Short() {
+		if thorough {
 			tab.Screenshot(name + "." + view.Name)
 		}
 	}

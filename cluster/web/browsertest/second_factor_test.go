@@ -20,9 +20,7 @@ import (
 
 // A crawl cannot reach these pages, because they follow a password.
 func TestPagesOfASecondFactor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("package login tests the same steps without a browser")
-	}
+	require.Slow(t) // package login tests the same steps without a browser
 	t.Parallel()
 	const password = "correct horse battery staple"
 	c := webtest.New(t)

@@ -16,9 +16,7 @@ import (
 // This reaches the states of a service's pages that no link leads to, and sends awkward values
 // through a real browser's form.
 func TestEditAndRollBackAService(t *testing.T) {
-	if testing.Short() {
-		t.Skip("package web tests the same without a browser")
-	}
+	require.Slow(t) // package web tests the same without a browser
 	t.Parallel()
 	owner, tab, ctx := webtest.New(t).AsOwner(apiservertest.Blue), NewTab(t), t.Context()
 	recipe := api.CreateWorkload{Name: "app", Kind: cluster.KindContainer, Image: "shop:1", Ports: []api.PortSpec{{Port: 80}}}

@@ -89,9 +89,7 @@ func TestEightWindows(t *testing.T) {
 }
 
 func TestEightWindowsInFirefox(t *testing.T) {
-	if testing.Short() {
-		t.Skip("Firefox is slow to start")
-	}
+	require.Slow(t) // Firefox is slow to start
 	t.Parallel()
 	eightWindows(t, NewFirefoxTab(t))
 }

@@ -1,5 +1,7 @@
 package login
 
+//test:tier push
+
 import (
 	"html"
 	"io"

@@ -1,5 +1,7 @@
 package address
 
+//test:tier push
+
 import (
 	"errors"
 	"strings"

@@ -1,5 +1,7 @@
 package proxy
 
+//test:tier push
+
 import (
 	"bufio"
 	"context"
