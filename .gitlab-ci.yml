@@ -44,6 +44,13 @@ gate:
     reports:
       junit: reports/bat.xml
 
+vulnerabilities:
+  extends: .release
+  stage: gate
+  timeout: 30m
+  script:
+    - make vulncheck
+
 packages:
   extends: .release
   stage: packages
