@@ -33,6 +33,9 @@ func (b *Backend) Commit(ctx context.Context, c store.RawTx) (store.Revision, er
 			return 0, err
 		}
 	}
+	if store.MakesRoom(ctx) {
+		b.server.awaitDefragmentation(ctx)
+	}
 	if err := b.server.allocate(); err != nil {
 		return 0, err
 	}

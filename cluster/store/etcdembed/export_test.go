@@ -47,6 +47,9 @@ func (s *Server) Move() error {
 	}
 }
 
+// OpenReader opens a read transaction, during which the database reuses no page.
+func (s *Server) OpenReader() (end func()) { return s.etcd.Server.Backend().ConcurrentReadTx().RUnlock }
+
 // RaiseAlarm raises etcd's alarm for the quota.
 func (s *Server) RaiseAlarm(ctx context.Context) error {
 	_, err := s.etcd.Server.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: s.ID(), Alarm: pb.AlarmType_NOSPACE})

@@ -105,6 +105,24 @@ func TestFullStoreSaysSoAndDeletes(t *testing.T) {
 	recovers(t, s, db)
 }
 
+// A reader that is late, as on a busy machine, lets the file reach etcd's own limit with little
+// data in it. A deletion must still succeed.
+func TestDeleteAfterALateReader(t *testing.T) {
+	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 10 << 20})
+	db := openOn(t, s)
+	end := s.OpenReader()
+	var err error
+	for n := 0; err == nil; n++ {
+		_, err = s.Client().Put(t.Context(), fmt.Sprint("other/", n), strings.Repeat("x", 100_000))
+		err = errors.Join(err, s.Move())
+		if _, _, size := s.Sizes(); size+100_000 >= 20<<20 {
+			break
+		}
+	}
+	end()
+	require.NoError(t, putCounter(store.MakingRoom(t.Context()), db, counter{"usage", 0, strings.Repeat("x", 100_000)}))
+}
+
 func openOn(t *testing.T, s *etcdembed.Server) *store.DB {
 	t.Helper()
 	db, err := store.Open(t.Context(), s.Backend(), counterSchema, testLog(t))

@@ -16,6 +16,8 @@ const (
 	// defragBytes is how much of the database's file must be free, and more than half of it, before
 	// the file is rewritten. That blocks writes for about 10 ms per MiB that is left.
 	defragBytes = 32 << 20
+	// defragWait is how long a deletion waits for that, if etcd would otherwise refuse it.
+	defragWait = 20 * time.Second
 	// calm is the shortest time between two rounds, because a full database asks for one with every
 	// refused write.
 	calm = time.Second
@@ -112,7 +114,7 @@ func (s *Server) trim(full, tight bool) error {
 func (s *Server) sparse() bool {
 	backend := s.etcd.Server.Backend()
 	free := backend.Size() - backend.SizeInUse()
-	return free > defragBytes && free > backend.Size()/2
+	return free > defragBytes && free > backend.Size()/2 || s.atFileLimit() && free > s.config.QuotaBytes/reservedShare
 }
 
 // roomToDefragment returns an error if the disk cannot hold a second copy of the database.

@@ -1,11 +1,14 @@
 package etcdembed
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Ordinary writes are refused in the last eighth of the quota. Deleting an instance needs a put as
@@ -16,6 +19,24 @@ const reservedShare = 8
 // the database file, including its free pages, whereas QuotaBytes counts the pages in use. bbolt
 // copies each page that it changes, so a compaction can double the file.
 func (c Config) fileLimit() int64 { return 2 * c.QuotaBytes }
+
+// atFileLimit reports whether etcd refuses puts, or is about to. No limit rules that out, because
+// bbolt reuses no page while an older read transaction is open.
+func (s *Server) atFileLimit() bool {
+	return s.etcd.Server.Backend().Size() >= s.config.fileLimit()-s.config.QuotaBytes/reservedShare ||
+		len(s.etcd.Server.Alarms()) > 0
+}
+
+// awaitDefragmentation delays a write until maintenance has shrunk a file that is at its limit.
+// Retrying a refused write is no alternative, because etcd may have applied it.
+func (s *Server) awaitDefragmentation(ctx context.Context) {
+	for deadline := time.Now().Add(defragWait); s.atFileLimit() && time.Now().Before(deadline); {
+		s.maintainNow()
+		if s.Err() != nil || s.roomToDefragment() != nil || wait.Sleep(ctx, calm/20) != nil {
+			return
+		}
+	}
+}
 
 func (s *Server) size() (used, quota int64) {
 	return s.etcd.Server.Backend().SizeInUse(), s.config.QuotaBytes

@@ -27,10 +27,10 @@ func classify(err error) error {
 }
 
 // classifyCommit is classify for a transaction. After a timeout, an election or a lost connection,
-// etcd may still apply it.
+// etcd may still apply it. It also applies the one that exceeds its quota, and reports an error.
 func classifyCommit(err error) error {
 	err = classify(err)
-	if errors.Is(err, store.ErrUnavailable) && !errors.Is(err, rpctypes.ErrNoSpace) {
+	if errors.Is(err, store.ErrUnavailable) {
 		return store.OutcomeUnknown(err)
 	}
 	return err
