@@ -61,7 +61,7 @@ func parseItem(n int, item, id string) set {
 // parseRange returns the values that the library finds in one item of field n.
 func parseRange(n int, item string) set {
 	alone := []string{"*", "*", "*", "*", "*"}
-	alone[n] = withinBounds(n, item)
+	alone[n] = item
 	parsed, err := parser.Parse(strings.Join(alone, " "))
 	spec, ok := parsed.(*cron.SpecSchedule)
 	if err != nil || !ok {
@@ -69,22 +69,6 @@ func parseRange(n int, item string) set {
 	}
 	const values = 1<<60 - 1 // higher bits are the library's flags
 	return set([]uint64{spec.Minute, spec.Hour, spec.Dom, spec.Month, spec.Dow}[n]) & values
-}
-
-// withinBounds rewrites a range that wraps around from or to a value just outside of field n, such
-// as the hours 24-6 or the days 25-0. The library refuses those, and stored schedules may have
-// them.
-func withinBounds(n int, item string) string {
-	span, _, _ := strings.Cut(item, "/")
-	from, to, isRange := strings.Cut(span, "-")
-	last, _ := strconv.Atoi(fields[n].last)
-	switch step := item[len(span):]; {
-	case isRange && from == strconv.Itoa(last+1) && n < len(fields)-1: // 7 is a valid weekday
-		return fields[n].first + "-" + to + step
-	case to == "0" && fields[n].first == "1":
-		return from + "-" + fields[n].last + step
-	}
-	return item
 }
 
 // pick returns a set with the single member of s that lot selects.
