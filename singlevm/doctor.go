@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/packages"
 )
 
@@ -127,21 +128,13 @@ func (s *Setup) space(context.Context) error {
 
 // startsPrograms refuses a disk from which the daemons' programs cannot be started.
 func startsPrograms(directory string) error {
-	disk, err := diskOf(directory)
+	var disk unix.Statfs_t
+	err := cluster.Wrap(unix.Statfs(directory, &disk), "look at the disk of %s", directory)
 	if err == nil && disk.Flags&unix.ST_NOEXEC != 0 {
 		err = fmt.Errorf("%w: the disk of %s is mounted with noexec, so the daemons' programs cannot be started from it: mount it without, or choose another --directory", cluster.ErrConflict, directory)
 	}
 	return err
 }
-
-func diskOf(directory string) (disk syscall.Statfs_t, err error) {
-	if err = syscall.Statfs(directory, &disk); err != nil {
-		err = fmt.Errorf("look at the disk of %s: %w", directory, err)
-	}
-	return disk, err
-}
-
-func free(disk syscall.Statfs_t) uint64 { return disk.Bavail * uint64(disk.Bsize) }
 
 // littleSpace is the free space at which the controller's store stops taking anything new.
 const littleSpace = 128 << 20
@@ -149,9 +142,8 @@ const littleSpace = 128 << 20
 // full says that the store's disk is full or nearly so. It is empty when there is room.
 func (s *Setup) full() string {
 	directory := s.layout.controller()
-	disk, err := diskOf(directory)
-	free := free(disk)
-	switch {
+	disk, err := diskspace.Of(directory)
+	switch free := disk.Free; {
 	case err != nil: // there is no store
 		return ""
 	case free < littleSpace/2:

@@ -30,6 +30,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/internal/child"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -226,12 +227,12 @@ func linkOrCopy(ctx context.Context, from, to string) error {
 // checkRoom refuses a copy that would fill the file system of dir, which pauses running guests.
 func checkRoom(from, dir string) error {
 	var source unix.Stat_t
-	var target unix.Statfs_t
-	if err := errors.Join(unix.Stat(from, &source), unix.Statfs(dir, &target)); err != nil {
+	target, err := diskspace.Of(dir)
+	if err := errors.Join(unix.Stat(from, &source), err); err != nil {
 		return err
 	}
 	const spareMiB = 64
-	if need, free := source.Blocks*512>>20+spareMiB, int64(target.Bavail)*target.Bsize>>20; free < need {
+	if need, free := source.Blocks*512>>20+spareMiB, target.Free>>20; free < need {
 		return fmt.Errorf("%w: a copy of %s needs %d MiB, and %d MiB are free", unix.ENOSPC, from, need, free)
 	}
 	return nil

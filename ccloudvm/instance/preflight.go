@@ -8,10 +8,10 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 
 // minFreeMiB is the free disk space that a start needs. With less, QEMU would pause the guest in
@@ -76,11 +76,8 @@ func memory() (total, available int) {
 }
 
 func freeMiB(dir string) (int, error) {
-	var fs syscall.Statfs_t
-	if err := syscall.Statfs(dir, &fs); err != nil {
-		return 0, err
-	}
-	return int(fs.Bavail * uint64(fs.Bsize) >> 20), nil
+	space, err := diskspace.Of(dir)
+	return int(space.Free >> 20), err
 }
 
 // unprivilegedPorts is the first port that anybody may bind (ip-sysctl:

@@ -20,6 +20,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/fair"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
@@ -80,11 +81,8 @@ func (s *Store) Uploaded(id string) int64 {
 
 // Free is how many bytes the directory's file system has left for uploads.
 func (s *Store) Free() (int64, error) {
-	var stat syscall.Statfs_t
-	if err := syscall.Statfs(s.directory, &stat); err != nil {
-		return 0, fmt.Errorf("read the free space for images: %w", err)
-	}
-	return max(0, int64(stat.Bavail)*stat.Bsize-s.Reserve), nil
+	space, err := diskspace.Of(s.directory)
+	return max(0, space.Free-s.Reserve), err
 }
 
 // sparing writes to a file as long as the disk has more free space than must stay, and the file

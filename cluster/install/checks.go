@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"syscall"
 	"time"
 
 	engine "github.com/docker/docker/client"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/packages"
 )
 
@@ -98,21 +97,14 @@ const neededFiles = 1000
 
 // HasSpace refuses a full disk. The directory need not exist yet.
 func HasSpace(directory string, needed uint64) error {
-	for directory != "/" {
-		if _, err := os.Stat(directory); err == nil {
-			break
-		}
-		directory = filepath.Dir(directory)
-	}
-	var disk syscall.Statfs_t
-	if err := syscall.Statfs(directory, &disk); err != nil {
-		return fmt.Errorf("look at the disk of %s: %w", directory, err)
-	}
-	switch free := disk.Bavail * uint64(disk.Bsize); {
+	disk, err := diskspace.Nearest(directory)
+	switch free := uint64(disk.Free); {
+	case err != nil:
+		return err
 	case free < needed:
-		return fmt.Errorf("%w: the disk of %s has %d MiB left, and %d are needed: make room there", cluster.ErrNoCapacity, directory, free>>20, needed>>20)
-	case disk.Files > 0 && disk.Ffree < neededFiles: // some file systems do not count
-		return fmt.Errorf("%w: the disk of %s can take %d more files, and %d are needed (`df -i` shows it): delete some there", cluster.ErrNoCapacity, directory, disk.Ffree, neededFiles)
+		return fmt.Errorf("%w: the disk of %s has %d MiB left, and %d are needed: make room there", cluster.ErrNoCapacity, disk.Path, free>>20, needed>>20)
+	case disk.Inodes > 0 && disk.FreeInodes < neededFiles: // some file systems do not count
+		return fmt.Errorf("%w: the disk of %s can take %d more files, and %d are needed (`df -i` shows it): delete some there", cluster.ErrNoCapacity, disk.Path, disk.FreeInodes, neededFiles)
 	}
 	return nil
 }

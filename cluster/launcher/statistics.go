@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -166,14 +166,9 @@ func parseMemory(text string) (cluster.Amount, error) {
 
 // diskOf is the file system of a directory, or of its nearest parent that exists.
 func diskOf(directory string) cluster.Amount {
-	var stat syscall.Statfs_t
-	for syscall.Statfs(directory, &stat) != nil {
-		if parent := filepath.Dir(directory); parent != directory {
-			directory = parent
-			continue
-		}
+	space, err := diskspace.Nearest(directory)
+	if err != nil {
 		return cluster.Amount{TotalMiB: -1, AvailableMiB: -1}
 	}
-	mib := func(blocks uint64) int64 { return int64(blocks * uint64(stat.Bsize) >> 20) }
-	return cluster.Amount{TotalMiB: mib(stat.Blocks), AvailableMiB: mib(stat.Bavail)}
+	return cluster.Amount{TotalMiB: space.Size >> 20, AvailableMiB: space.Free >> 20}
 }

@@ -11,11 +11,10 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -267,9 +266,6 @@ func (w *Worker) hasOriginal(id string) bool {
 }
 
 func shortOfRoom(directory string) bool {
-	var s unix.Statfs_t
-	if unix.Statfs(directory, &s) != nil {
-		return false
-	}
-	return int64(s.Bavail)*s.Bsize < min(int64(s.Blocks)*s.Bsize/stagingShare, stagingReserve) || s.Ffree < s.Files/50
+	s, err := diskspace.Of(directory)
+	return err == nil && (s.Free < min(s.Size/stagingShare, stagingReserve) || s.FreeInodes < s.Inodes/50)
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
-	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -61,12 +61,12 @@ func (d *Driver) Full(ctx context.Context) string {
 }
 
 func (d *disk) look() error {
-	var stat unix.Statfs_t
-	if err := unix.Statfs(d.directory, &stat); err != nil {
+	space, err := diskspace.Of(d.directory)
+	if err != nil {
 		return err
 	}
 	// the engine is root and may use the reserved blocks
-	switch free := int64(stat.Bfree) * stat.Bsize; {
+	switch free := space.Size - space.Used; {
 	case free < leastRoom:
 		d.full = true
 	case free >= enoughRoom:

@@ -8,9 +8,8 @@ import (
 	"io"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 
 // spooled reads a temporary file.
@@ -67,11 +66,11 @@ type budgeted struct {
 }
 
 func (b budgeted) Write(data []byte) (int, error) {
-	var disk unix.Statfs_t
-	if err := unix.Fstatfs(int(b.file.Fd()), &disk); err != nil {
+	space, err := diskspace.OfFile(b.file)
+	if err != nil {
 		return 0, err
 	}
-	if err := b.claim.grow(int64(len(data)), int64(disk.Bavail)*int64(disk.Bsize)); err != nil {
+	if err := b.claim.grow(int64(len(data)), space.Free); err != nil {
 		return 0, err
 	}
 	return b.file.Write(data)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 
 const (
@@ -157,9 +158,6 @@ func (d *Driver) status(c carrier) (driver.Status, error) {
 
 // room is the free space of the directory's file system, in bytes.
 func room(directory string) int64 {
-	var s syscall.Statfs_t
-	if err := syscall.Statfs(directory, &s); err != nil {
-		return 0
-	}
-	return int64(s.Bavail) * s.Bsize
+	space, _ := diskspace.Of(directory) // an unreadable disk counts as full
+	return space.Free
 }

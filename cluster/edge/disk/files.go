@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -23,20 +24,19 @@ func spaceOf(directories []string) (s space) {
 	seen := map[uint64]bool{}
 	for _, directory := range directories {
 		var file unix.Stat_t
-		var disk unix.Statfs_t
-		if unix.Stat(directory, &file) != nil || seen[file.Dev] || unix.Statfs(directory, &disk) != nil {
+		disk, err := diskspace.Of(directory)
+		if err != nil || unix.Stat(directory, &file) != nil || seen[file.Dev] {
 			continue
 		}
-		used, available := int64(disk.Blocks-disk.Bfree)*disk.Bsize, int64(disk.Bavail)*disk.Bsize
-		size := used + available // as df counts
-		if disk.Files > 0 {
-			available = min(available, int64(min(disk.Ffree, 1<<40))*inodeBytes)
+		size, available := disk.Used+disk.Free, disk.Free // as df counts
+		if disk.Inodes > 0 {
+			available = min(available, min(disk.FreeInodes, 1<<40)*inodeBytes)
 		}
 		if len(seen) == 0 {
 			s.size, s.available = size, available
 		}
 		seen[file.Dev] = true
-		s = space{min(s.size, size), min(s.available, available), s.used + used, s.inodes + int64(disk.Files-disk.Ffree)}
+		s = space{min(s.size, size), min(s.available, available), s.used + disk.Used, s.inodes + disk.Inodes - disk.FreeInodes}
 	}
 	return s
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 
 const roomEvery = 20 * time.Millisecond
@@ -84,11 +85,11 @@ func WhileRoom(ctx context.Context, directory string, write func(context.Context
 // CheckRoom returns ErrNoRoom unless a directory's file system has the given number of bytes free
 // in addition to its reserve, and some free inodes.
 func CheckRoom(directory string, bytes int64) error {
-	var s syscall.Statfs_t
-	if syscall.Statfs(directory, &s) != nil {
+	s, err := diskspace.Of(directory)
+	if err != nil {
 		return nil // the copy reports it
 	}
-	if int64(s.Bavail)*s.Bsize-bytes < usage.Reserve(int64(s.Blocks)*s.Bsize) || int64(s.Ffree) < usage.InodeReserve(int64(s.Files)) {
+	if s.Free-bytes < usage.Reserve(s.Size) || s.FreeInodes < usage.InodeReserve(s.Inodes) {
 		return ErrNoRoom
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 
 // The trash holds the data of all tenants, so one tenant's failing copy must not empty it. A copy
@@ -197,27 +198,25 @@ func deviceOf(path string) uint64 {
 	return uint64(stat.Dev)
 }
 
-// space describes a file system's usage. The inode counts are zero if inodes are unlimited.
-type space struct{ size, free, inodes, freeInodes int64 }
+// space adds the trash's thresholds to a file system's usage.
+type space diskspace.Space
 
 func spaceOf(path string) (space, error) {
-	var stat unix.Statfs_t
-	err := unix.Statfs(path, &stat)
-	unit := int64(stat.Bsize)
-	return space{int64(stat.Blocks) * unit, int64(stat.Bavail) * unit, int64(stat.Files), int64(stat.Ffree)}, err
+	s, err := diskspace.Of(path)
+	return space(s), err
 }
 
 // low reports whether writing bytes would leave less free than the trash normally maintains.
 func (s space) low(bytes int64) bool {
-	return s.free-bytes < usage.TrashReserve(s.size) || s.freeInodes < s.inodes/100
+	return s.Free-bytes < usage.TrashReserve(s.Size) || s.FreeInodes < s.Inodes/100
 }
 
 // missing returns how many more bytes must be free for a copy of the given size to succeed.
-func (s space) missing(bytes int64) int64 { return bytes + usage.Reserve(s.size) - s.free }
+func (s space) missing(bytes int64) int64 { return bytes + usage.Reserve(s.Size) - s.Free }
 
 // critical reports whether only half of the space or inodes at which copies abort is left.
 func (s space) critical() bool {
-	return s.free < usage.Reserve(s.size)/2 || s.freeInodes < usage.InodeReserve(s.inodes)/2
+	return s.Free < usage.Reserve(s.Size)/2 || s.FreeInodes < usage.InodeReserve(s.Inodes)/2
 }
 
 func flush(path string) {

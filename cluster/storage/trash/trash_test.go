@@ -47,7 +47,7 @@ func (b *bench) restart() {
 	b.Trash, err = Open(b.volumes, nil)
 	require.NoError(b, err)
 	b.statfs = func(string) (space, error) {
-		return space{size: 10_000, free: 1000 + b.room - int64(len(b.contents()))}, nil
+		return space{Size: 10_000, Free: 1000 + b.room - int64(len(b.contents()))}, nil
 	}
 }
 
@@ -181,7 +181,7 @@ func TestRunningCopyEvictsNothing(t *testing.T) {
 	b.deleteVolume("2", time.Hour)
 	relieve := func(freeMiB int64) { // each deletion has 100 MiB
 		b.statfs = func(string) (space, error) {
-			return space{size: 100 << 30, free: (freeMiB + 100*int64(2-len(b.contents()))) << 20}, nil
+			return space{Size: 100 << 30, Free: (freeMiB + 100*int64(2-len(b.contents()))) << 20}, nil
 		}
 		b.Relieve(t.Context())
 	}
@@ -201,7 +201,7 @@ func TestEvictionWaitsForSpaceThatIsBeingFreed(t *testing.T) {
 	for _, evict := range []func(context.Context){b.Relieve, func(ctx context.Context) { b.MakeRoom(ctx, b.directory, 1<<20) }} {
 		synctest.Test(t, func(t *testing.T) {
 			var free atomic.Int64
-			b.statfs = func(string) (space, error) { return space{size: 100 << 30, free: free.Load()}, nil }
+			b.statfs = func(string) (space, error) { return space{Size: 100 << 30, Free: free.Load()}, nil }
 			done := b.Freeing()
 			go evict(t.Context())
 			synctest.Wait()
@@ -318,7 +318,7 @@ func TestRandomHistories(t *testing.T) {
 func TestNothingIsErasedInVain(t *testing.T) {
 	b := newBench(t)
 	b.deleteVolume("1", time.Hour)
-	b.statfs = func(string) (space, error) { return space{size: 100 << 30, free: 30 << 30}, nil }
+	b.statfs = func(string) (space, error) { return space{Size: 100 << 30, Free: 30 << 30}, nil }
 	b.MakeRoom(t.Context(), b.root, 60<<30)
 	b.has("1")
 }

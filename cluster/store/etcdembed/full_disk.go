@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 
 // etcd cannot continue after a write that found no space. So writes are refused when little is
@@ -112,11 +113,8 @@ func (r *room) set() bool {
 }
 
 func freeSpace(directory string) (uint64, error) {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(directory, &disk); err != nil {
-		return 0, fmt.Errorf("free space of %s: %w", directory, err)
-	}
-	return disk.Bavail * uint64(disk.Bsize), nil
+	space, err := diskspace.Of(directory)
+	return uint64(space.Free), err
 }
 
 func fits(directory string, free, needed uint64) error {
