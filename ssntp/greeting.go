@@ -110,7 +110,7 @@ const (
 // goodbyeFrame draws the payload of a goodbye: 2 bytes code, then UTF-8 text.
 func goodbyeFrame(code reason, text string) Frame {
 	b := binary.BigEndian.AppendUint16(nil, uint16(code))
-	return Frame{Operand: goodbye, Payload: append(b, clip(text, 1024)...)}
+	return Frame{Operand: goodbye, Payload: append(b, bounded(text)...)}
 }
 
 // goodbyeError is the error for a goodbye that the other side sent.
@@ -123,7 +123,7 @@ func parseGoodbye(b []byte) error {
 	if len(b) < 2 {
 		return fmt.Errorf("%w: a goodbye of %d bytes", ErrInvalidFrame, len(b))
 	}
-	return &goodbyeError{code: reason(binary.BigEndian.Uint16(b)), text: clip(string(b[2:]), 1024)}
+	return &goodbyeError{code: reason(binary.BigEndian.Uint16(b)), text: bounded(string(b[2:]))}
 }
 
 func (f *goodbyeError) Error() string {

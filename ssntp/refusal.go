@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // maxEcho bounds the refused payload that a Refusal carries back.
@@ -48,7 +50,7 @@ func ParseRefusal(payload []byte) (Refusal, error) {
 
 // refusalOf answers a frame that was refused.
 func refusalOf(f Frame, operand Operand, hub ID, reason string, payloadLimit int) Frame {
-	reason = clip(reason, 1024)
+	reason = bounded(reason)
 	echo := f.Payload
 	if len(echo) > maxEcho || refusalFixed+len(reason)+len(echo) > payloadLimit {
 		echo = nil
@@ -62,6 +64,4 @@ func refusalOf(f Frame, operand Operand, hub ID, reason string, payloadLimit int
 	return Frame{Operand: operand, Source: hub, Destination: f.Source, Payload: b}
 }
 
-func clip(s string, limit int) string {
-	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
-}
+func bounded(text string) string { return strings.ToValidUTF8(clip.Bytes(text, 1024, ""), "") }

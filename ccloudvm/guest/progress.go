@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // ProgressPort is the virtio-serial port that a guest reports its set-up on:
@@ -90,12 +92,5 @@ func printable(s string) string {
 		}
 		return r
 	}, s)
-	if len(s) <= MaxText {
-		return s
-	}
-	cut := MaxText
-	for !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut]
+	return clip.Bytes(s, MaxText, "")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -178,13 +179,7 @@ func (a *Agent) send(ctx context.Context) {
 }
 
 // bounded shortens a problem so that it can be shown.
-func bounded(text string) string {
-	const most = 500
-	if len(text) <= most {
-		return text
-	}
-	return text[:most] + "…"
-}
+func bounded(text string) string { return clip.Bytes(text, 500, "…") }
 
 // Files of an agent's directory.
 const (

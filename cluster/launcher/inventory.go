@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -166,10 +167,5 @@ func roleFor(kind cluster.Kind) cluster.NodeRole {
 
 // bounded makes text from an engine valid and short.
 func bounded(text string) string {
-	const most = 512
-	text = strings.ToValidUTF8(text, "?")
-	if len(text) <= most {
-		return text
-	}
-	return strings.ToValidUTF8(text[:most-3], "") + "..."
+	return clip.Bytes(strings.ToValidUTF8(text, "?"), 512-len("..."), "...")
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // Channel says what a message carries.
@@ -85,7 +86,7 @@ func resultOf(code int, err error) Result {
 		class = cluster.Classes()[at]
 	}
 	detail := strings.TrimPrefix(err.Error(), class.Error()+": ") // the class is told beside it
-	return Result{Class: class.Error(), Detail: strings.ToValidUTF8(detail[:min(len(detail), maxDetail)], "")}
+	return Result{Class: class.Error(), Detail: clip.Bytes(strings.ToValidUTF8(detail, ""), maxDetail, "")}
 }
 
 // Err is the error that the other side had, of its class; nil is none.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -120,9 +121,7 @@ func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], 
 	rows := make([]nounRow, len(items))
 	for i, item := range items {
 		for j, c := range cells[i] {
-			if letters := []rune(c.Text); len(letters) > maxCell {
-				cells[i][j].Text = string(letters[:maxCell]) + "…"
-			}
+			cells[i][j].Text = clip.Runes(c.Text, maxCell)
 		}
 		name := n.Name(item)
 		row := nounRow{ID: cmp.Or(id(item), name), Name: name, Reason: names.Replace(reason(item)), Cells: cells[i], Attention: n.attention(item)}

@@ -11,6 +11,7 @@ import (
 	protocol "github.com/mholt/acmez/v3/acme"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 const (
@@ -105,11 +106,7 @@ func list(addresses []netip.Addr) string {
 func quote(text string) string { return oneLine(text, 300) }
 
 func oneLine(text string, runes int) string {
-	line := []rune(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " "))
-	if len(line) > runes {
-		return string(line[:runes]) + "…"
-	}
-	return string(line)
+	return clip.Runes(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " "), runes)
 }
 
 func failedEvent(c cluster.HostCertificate, reason string) cluster.Event {

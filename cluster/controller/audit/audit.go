@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // Record is one request.
@@ -87,7 +88,7 @@ func (l *Log) Add(record Record) {
 	for names := range slices.Chunk(record.Objects, namesPerRecord) {
 		record.Object, record.Count, record.Objects = names[0], len(names), make([]string, len(names))
 		for i, name := range names {
-			record.Objects[i] = clip(name, maxName)
+			record.Objects[i] = clip.Runes(name, maxName)
 		}
 		l.add(record, false)
 	}
@@ -97,7 +98,7 @@ func (l *Log) add(record Record, repeating bool) {
 	latest := l.store.Latest()
 	tenant, _ := state.Tenants.Get(latest, record.Tenant)
 	record.Tenant = tenant.ID
-	record.User, record.Object, record.Options = clip(record.User, maxName), clip(record.Object, maxName), clip(record.Options, maxOptions)
+	record.User, record.Object, record.Options = clip.Runes(record.User, maxName), clip.Runes(record.Object, maxName), clip.Runes(record.Options, maxOptions)
 	stored, _ := state.Audit.Last(latest)
 
 	l.mu.Lock()
@@ -183,10 +184,3 @@ const (
 	maxName    = 128
 	maxOptions = 256
 )
-
-func clip(text string, most int) string {
-	if runes := []rune(text); len(runes) > most {
-		return string(runes[:most]) + "…"
-	}
-	return text
-}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // The sources of projects are encrypted like secrets, because env files often hold passwords.
@@ -114,7 +114,7 @@ func (v *Vault) ReportSource(ctx context.Context, scope, ref string, report Sour
 			return fmt.Errorf("%w: version %d of project %s is already %s", cluster.ErrConflict, s.Version, s.Name, was)
 		}
 		applied := s.State == cluster.SourceApplying && (report.State == cluster.SourceStarting || report.State == cluster.SourceDeployed)
-		s.State, s.Reason, s.Expires = report.State, strings.ToValidUTF8(report.Reason[:min(len(report.Reason), maxReason)], ""), time.Time{}
+		s.State, s.Reason, s.Expires = report.State, clip.Bytes(report.Reason, maxReason, ""), time.Time{}
 		if s.State.Running() {
 			s.Expires = time.Now().UTC().Add(cluster.SourceLease)
 		} else if waiting && s.State == cluster.SourceInterrupted {

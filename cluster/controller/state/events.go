@@ -5,12 +5,12 @@ import (
 	"iter"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // eventsByTopic finds rows by the ID of a node, and by the minimum severities Warning and Error.
@@ -106,14 +106,4 @@ func DropEvents(tx store.Tx, rows iter.Seq[EventRow]) (count int, err error) {
 const maxText = 1024
 
 // Clip shortens a text from another machine before it is stored.
-func Clip(text string) string {
-	text = strings.ToValidUTF8(text, "�")
-	if len(text) <= maxText {
-		return text
-	}
-	end := maxText
-	for !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + "…"
-}
+func Clip(text string) string { return clip.Bytes(strings.ToValidUTF8(text, "�"), maxText, "…") }

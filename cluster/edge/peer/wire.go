@@ -2,10 +2,10 @@ package peer
 
 import (
 	"encoding/json"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -55,12 +55,7 @@ func parseAnswer[T any](text []byte) (zero T, err error) {
 }
 
 // clean makes another member's text short and safe for a terminal.
-func clean(text string) string {
-	if len(text) > maxText {
-		text = strings.ToValidUTF8(text[:maxText], "") + "…"
-	}
-	return terminal.Printable(text)
-}
+func clean(text string) string { return terminal.Printable(clip.Bytes(text, maxText, "…")) }
 
 func cleanProblem(p *edgeapi.Problem) *edgeapi.Problem {
 	return edgeapi.ProblemOf(&edgeapi.Problem{Class: p.Class, Message: clean(p.Message)})

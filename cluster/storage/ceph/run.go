@@ -17,6 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/child"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // errBusy means that somebody has the image open.
@@ -198,8 +199,7 @@ func (d *Driver) errNoNamespace() error {
 // programs it says the most.
 func lastLine(said string) string {
 	lines := strings.Split(strings.TrimSpace(said), "\n")
-	last := lines[len(lines)-1]
-	return last[:min(300, len(last))]
+	return clip.Bytes(lines[len(lines)-1], 300, "")
 }
 
 const fullEvery = 30 * time.Second // a full Ceph blocks writers without a message

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // Bounds of what is kept of an operation's events.
@@ -47,17 +48,17 @@ func (p *Progress) observe(event deploy.Event) {
 	case project.Settled:
 		p.Pulls = nil
 	case project.LogLine:
-		p.Log = add(p.Log, project.LogLine{Service: e.Service, Text: clip(e.Text)})
+		p.Log = add(p.Log, project.LogLine{Service: e.Service, Text: bounded(e.Text)})
 	case project.Deleted:
-		p.Notes = add(p.Notes, clip("deleted "+string(e.Kind)+": "+strings.Join(e.Names, ", ")))
+		p.Notes = add(p.Notes, bounded("deleted "+string(e.Kind)+": "+strings.Join(e.Names, ", ")))
 	case project.DeletionRefused:
-		p.Warnings = add(p.Warnings, clip("kept "+e.Text))
+		p.Warnings = add(p.Warnings, bounded("kept "+e.Text))
 	case deploy.RouteAwaited:
-		p.Routes = add(p.Routes, clip(nouns.RouteStatus(e.Route)))
+		p.Routes = add(p.Routes, bounded(nouns.RouteStatus(e.Route)))
 	case deploy.Note:
-		p.Notes = add(p.Notes, clip(e.Text))
+		p.Notes = add(p.Notes, bounded(e.Text))
 	case deploy.Warning:
-		p.Warnings = add(p.Warnings, clip(e.Text))
+		p.Warnings = add(p.Warnings, bounded(e.Text))
 	}
 }
 
@@ -65,7 +66,7 @@ func (p *Progress) setStatus(service, status string) {
 	if p.Statuses == nil {
 		p.Statuses = map[string]string{}
 	}
-	p.Statuses[service] = clip(status)
+	p.Statuses[service] = bounded(status)
 }
 
 func add[T any](lines []T, line T) []T {
@@ -75,12 +76,7 @@ func add[T any](lines []T, line T) []T {
 	return append(lines, line)
 }
 
-func clip(text string) string {
-	if len(text) <= maxText {
-		return text
-	}
-	return strings.ToValidUTF8(text[:maxText], "") + "…"
-}
+func bounded(text string) string { return clip.Bytes(text, maxText, "…") }
 
 // clone may share the slices, whose elements never change.
 func (p Progress) clone() *Progress {
