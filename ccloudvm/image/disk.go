@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/internal/child"
@@ -109,18 +108,13 @@ func toolWithin(ctx context.Context, limit time.Duration, args ...string) ([]byt
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "qemu-img", args...)
-	defer child.Tie(cmd)()
 	cmd.WaitDelay = time.Second
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	out, err := child.Output(ctx, cmd)
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
 		return nil, fmt.Errorf("%w: qemu-img (run `ccloudvm setup`)", ErrTools)
-	case err != nil && ctx.Err() != nil:
-		return nil, fmt.Errorf("qemu-img %s: %w", args[0], context.Cause(ctx))
 	case err != nil:
-		return nil, fmt.Errorf("qemu-img %s: %w: %s", args[0], err, strings.TrimSpace(stderr.String()))
+		return nil, fmt.Errorf("qemu-img %s: %w", args[0], err)
 	}
 	return out, nil
 }

@@ -67,22 +67,16 @@ func (m *Manager) changeDisk(ctx context.Context, r *Record, command []string, o
 func qemuImg(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, diskLimit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "qemu-img", args...)
-	defer child.Tie(cmd)()
-	return qemuImgOutput(ctx, cmd)
+	return qemuImgOutput(ctx, exec.CommandContext(ctx, "qemu-img", args...))
 }
 
 func qemuImgOutput(ctx context.Context, cmd *exec.Cmd) ([]byte, error) {
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	out, err := child.Output(ctx, cmd)
 	switch {
-	case err == nil:
-		return out, nil
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case stderr.Len() > 0:
-		return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(stderr.String()), "qemu-img: "))
+	case err == nil, ctx.Err() != nil:
+		return out, err
+	case child.Stderr(err) != "":
+		return nil, errors.New(strings.TrimPrefix(child.Stderr(err), "qemu-img: "))
 	}
 	return nil, fmt.Errorf("qemu-img %s: %w", cmd.Args[1], err)
 }

@@ -122,38 +122,28 @@ func (d *Driver) run(ctx context.Context, program string, args []string, file *o
 // SIGKILL, because nothing would track it afterwards. file becomes its descriptor 3.
 func (d *Driver) stream(ctx context.Context, program string, args []string, file *os.File, w io.Writer) error {
 	command := exec.CommandContext(ctx, program, args...)
-	defer child.Tie(command)()
 	if file != nil {
 		command.ExtraFiles = []*os.File{file}
 	}
 	command.WaitDelay = time.Second
-	command.Env = append(os.Environ(), "LC_ALL=C", "CEPH_ARGS=")
-	var said strings.Builder
-	command.Stderr = &said
-	// With Stdout set to w, WaitDelay would cut off a slow writer.
-	output, err := command.StdoutPipe()
-	if err == nil {
-		err = command.Start()
-	}
+	command.Env = append(os.Environ(), "CEPH_ARGS=")
 	var unwritten error
-	if err == nil {
-		defer context.AfterFunc(ctx, func() { output.Close() })()
-		if _, unwritten = io.Copy(w, output); unwritten != nil {
-			command.Process.Kill()
-		}
-		err = command.Wait()
-	}
+	err := child.Run(ctx, command, func(output io.Reader) error {
+		_, unwritten = io.Copy(w, output)
+		return unwritten
+	})
 	switch {
-	case err == nil && unwritten == nil:
-		return nil
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
+	case err == nil, ctx.Err() != nil:
+		return err
 	case unwritten != nil:
 		return unwritten
 	case errors.Is(err, exec.ErrNotFound):
 		return fmt.Errorf("%w: the node needs the program %s; install it (Debian: ceph-common, qemu-utils)", cluster.ErrInvalid, program)
 	}
-	return d.classify(program, err, said.String())
+	if failed, ok := errors.AsType[*child.Error](err); ok {
+		return d.classify(program, failed.Err, failed.Stderr)
+	}
+	return d.classify(program, err, "")
 }
 
 // classify gives a program's error message a class. What is not certainly the fault of the volume

@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -147,36 +146,19 @@ func node(file, backing storage.File) (map[string]any, error) {
 
 // run runs qemu-img, which ends with this process. read, if not nil, consumes its output.
 func run(ctx context.Context, read func(io.Reader) error, args ...string) error {
-	command := exec.CommandContext(ctx, "qemu-img", args...)
-	defer child.Tie(command)()
-	command.Env = append(os.Environ(), "LC_ALL=C")
-	var said strings.Builder
-	command.Stderr = &said
-	output, err := command.StdoutPipe()
-	if err != nil {
+	return Run(ctx, exec.CommandContext(ctx, "qemu-img", args...), read)
+}
+
+// Run is [child.Run] for a program that works on disks. A full file system is syscall.ENOSPC.
+func Run(ctx context.Context, command *exec.Cmd, read func(io.Reader) error) error {
+	err := child.Run(ctx, command, read)
+	switch _, failed := errors.AsType[*child.Error](err); {
+	case errors.Is(err, exec.ErrNotFound):
+		return fmt.Errorf("%w: the node needs the program %s; install it (Debian: qemu-utils, coreutils)", cluster.ErrInvalid, command.Args[0])
+	case !failed:
 		return err
-	}
-	if err := command.Start(); errors.Is(err, exec.ErrNotFound) {
-		return fmt.Errorf("%w: the node needs the program qemu-img; install it (Debian: qemu-utils)", cluster.ErrInvalid)
-	} else if err != nil {
-		return err
-	}
-	var unread error
-	if read != nil {
-		if unread = read(output); unread != nil {
-			command.Process.Kill()
-		}
-	}
-	err = command.Wait()
-	switch {
-	case err == nil && unread == nil:
-		return nil
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case unread != nil && said.Len() == 0:
-		return unread
-	case strings.Contains(said.String(), "No space left on device"):
+	case child.DiskFull(err):
 		return syscall.ENOSPC
 	}
-	return fmt.Errorf("qemu-img %s: %w: %s", args[0], errors.Join(err, unread), strings.TrimSpace(said.String()))
+	return fmt.Errorf("%s %s: %w", command.Args[0], command.Args[1], err)
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
-	"github.com/ciaocloud/ciao/internal/child"
+	"github.com/ciaocloud/ciao/cluster/storage/disk"
 )
 
 // fillDisk makes a disk with at least the given size. The upload has already checked that the image
@@ -55,22 +55,9 @@ func (d *Driver) copyTree(ctx context.Context, from, to string) error {
 // removes unfinished volumes.
 func (d *Driver) run(ctx context.Context, program string, args ...string) error {
 	command := exec.CommandContext(ctx, program, args...)
-	defer child.Tie(command)()
 	command.ExtraFiles = []*os.File{d.lock}
 	command.WaitDelay = time.Second
-	command.Env = append(os.Environ(), "LC_ALL=C")
-	said, err := command.CombinedOutput()
-	switch {
-	case err == nil:
-		return nil
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case errors.Is(err, exec.ErrNotFound):
-		return fmt.Errorf("%w: the node needs the program %s; install it (Debian: qemu-utils, coreutils)", cluster.ErrInvalid, program)
-	case strings.Contains(string(said), "No space left on device"):
-		return syscall.ENOSPC
-	}
-	return fmt.Errorf("%s: %w: %s", program, err, strings.TrimSpace(string(said)))
+	return disk.Run(ctx, command, nil)
 }
 
 // unpack unpacks an archive below a directory. Nothing in the archive can lead outside. It leaves
