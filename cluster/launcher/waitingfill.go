@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 
@@ -157,8 +156,7 @@ func copyAll(ctx context.Context, copies []covered, into string) error {
 				return err
 			}
 		}
-		command := exec.CommandContext(ctx, "cp", "-dRT", "--preserve=mode,ownership,timestamps,links", "--", c.from, filepath.Join(into, c.to))
-		if err := prefill.Run(ctx, command); err != nil {
+		if err := prefill.Copy(ctx, c.from, filepath.Join(into, c.to)); err != nil {
 			return err
 		}
 	}

@@ -42,12 +42,12 @@ func makeDirectory(parent int, name string) (directory *os.File, made bool, err 
 	return directory, true, err
 }
 
-// create makes an empty regular file, a named pipe, or a symbolic link to linkTarget. It opens the
-// last two with O_PATH.
-func create(directory int, name string, kind uint32, linkTarget string) (_ *os.File, err error) {
+// create makes an empty regular file, a symbolic link to linkTarget, or a special file. It opens
+// the last two with O_PATH.
+func create(directory int, name string, kind uint32, device uint64, linkTarget string) (_ *os.File, err error) {
 	switch kind {
-	case unix.S_IFIFO:
-		err = unix.Mknodat(directory, name, unix.S_IFIFO|0o600, 0)
+	case unix.S_IFIFO, unix.S_IFSOCK, unix.S_IFCHR, unix.S_IFBLK:
+		err = unix.Mknodat(directory, name, kind|0o600, int(device))
 	case unix.S_IFLNK:
 		err = unix.Symlinkat(linkTarget, directory, name)
 	default:

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -88,7 +89,7 @@ func (r *localReplica) update(source int, name string, info *unix.Stat_t) error 
 		return err
 	}
 	// A copy without a stamp is valid only during this pass.
-	lasting := filepath.Join(r.copy.target+linksSuffix, versionOf(info).String())
+	lasting := filepath.Join(r.copy.links, versionOf(info).String())
 	link := lasting + "-" + r.nonce
 	for _, earlier := range []string{lasting, link} {
 		if err := unix.Linkat(unix.AT_FDCWD, earlier, fd(r.target), name, 0); !errors.Is(err, fs.ErrNotExist) {
@@ -122,7 +123,7 @@ func (r *localReplica) copyFile(source int, name string, listed *unix.Stat_t) (s
 	if err != nil {
 		return false, err
 	}
-	to, err := create(fd(r.target), name, kind(listed), linkTarget)
+	to, err := create(fd(r.target), name, kind(listed), from.info.Rdev, linkTarget)
 	if err != nil {
 		return false, err
 	}
@@ -145,6 +146,10 @@ func (r *localReplica) copyMetadata(from, to int, name string, info *unix.Stat_t
 	m, err := r.buffer.read(from, info)
 	if err != nil {
 		return err
+	}
+	if r.copy.once {
+		m.lenient = true
+		m.attributes = slices.DeleteFunc(m.attributes, func(name string) bool { return name == selinuxLabel })
 	}
 	return r.buffer.apply(m, to, fd(r.target), name)
 }

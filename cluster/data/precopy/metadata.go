@@ -42,7 +42,14 @@ type metadata struct {
 	info       *unix.Stat_t // owner, mode and times
 	attributes []string     // names of the extended attributes, which include ACLs
 	// value is called once for each attribute, in order. It returns ENODATA for a removed one.
-	value func(name string) ([]byte, error)
+	value   func(name string) ([]byte, error)
+	lenient bool // see requires
+}
+
+// requires reports whether a copy fails if an attribute cannot be set or removed. An ACL is always
+// required, because the mode alone may grant more.
+func (m metadata) requires(attribute string) bool {
+	return !m.lenient || strings.HasPrefix(attribute, "system.posix_acl_")
 }
 
 // read returns the metadata of an open file. A procPath resolves to the file itself, even if that
@@ -79,7 +86,7 @@ func (b attributeBuffer) applyAttributes(m metadata, to int) error {
 	}
 	for _, name := range present {
 		if name != selinuxLabel && !slices.Contains(m.attributes, name) {
-			if err := unix.Removexattr(procPath(to), name); err != nil {
+			if err := unix.Removexattr(procPath(to), name); err != nil && m.requires(name) {
 				return fmt.Errorf("remove the attribute %.60q: %w", name, err)
 			}
 		}
@@ -90,7 +97,7 @@ func (b attributeBuffer) applyAttributes(m metadata, to int) error {
 			err = unix.Setxattr(procPath(to), name, value, 0)
 		}
 		// ENODATA: it has just been removed, which the ctime shows
-		if err != nil && !errors.Is(err, unix.ENODATA) && (name != selinuxLabel || !errors.Is(err, unix.EOPNOTSUPP)) {
+		if err != nil && m.requires(name) && !errors.Is(err, unix.ENODATA) && (name != selinuxLabel || !errors.Is(err, unix.EOPNOTSUPP)) {
 			return fmt.Errorf("the attribute %.60q: %w", name, err)
 		}
 	}

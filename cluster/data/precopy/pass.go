@@ -26,6 +26,7 @@ var errChanged = fmt.Errorf("%w: it changed during the pause, so something other
 type pass struct {
 	ctx     context.Context
 	mode    Mode
+	special bool // copy sockets and devices instead of skipping them
 	options Options
 	settle  time.Duration
 	buffer  attributeBuffer
@@ -41,7 +42,7 @@ type replica interface {
 	// It runs before copying, to free space.
 	prune(source *os.File) error
 	remove(name string) error
-	// update copies a regular file, a symbolic link or a named pipe.
+	// update copies an entry that is not a directory.
 	update(source int, name string, info *unix.Stat_t) error
 	// enter opens a subdirectory, which replaces any other entry of that name.
 	enter(name string) (child replica, made bool, err error)
@@ -134,6 +135,9 @@ func (p *pass) entry(source int, target replica, name string) (wrote bool, err e
 		p.result.Bytes += info.Size
 	case unix.S_IFLNK, unix.S_IFIFO:
 	default:
+		if p.special {
+			break
+		}
 		if p.result.Skipped++; p.result.Example == "" {
 			p.result.Example = p.where()
 		}

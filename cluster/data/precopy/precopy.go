@@ -5,7 +5,7 @@
 // its directory's descriptor and no symbolic link is followed, so a pass cannot escape from the
 // source. Memory does not grow with the number of files: a local copy records the version of each
 // original in an extended attribute, and a [Sender] keeps an index that spills to disk. Start
-// reading at [Copy], or at [Sender] for a copy to another node.
+// reading at [Copy], at [Sender] for a copy to another node, or at [Tree] for a single pass.
 package precopy
 
 import (
@@ -22,7 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/prefill"
+	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -109,6 +109,8 @@ const (
 // owners, modes, times, extended attributes, ACLs, holes, named pipes, and symbolic and hard links.
 type Copy struct {
 	source, target string
+	links          string // directory of the index of hard links
+	once           bool   // made by Tree
 	options        Options
 	settle         time.Duration
 	cannotClone    bool
@@ -127,7 +129,7 @@ func Open(source, target string, options Options) (*Copy, error) {
 	if err := os.WriteFile(marker, nil, 0o600); err != nil {
 		return nil, err
 	}
-	return &Copy{source: source, target: target, options: options.withDefaults(), settle: settle}, statefile.SyncDirectory(filepath.Dir(target))
+	return &Copy{source: source, target: target, links: target + linksSuffix, options: options.withDefaults(), settle: settle}, statefile.SyncDirectory(filepath.Dir(target))
 }
 
 // Pass brings the copy up to date. After an error, the copy must be abandoned.
@@ -146,6 +148,7 @@ func (c *Copy) Pass(ctx context.Context, mode Mode) (Result, error) {
 	}
 	defer target.Close()
 	p := &localPass{pass: newPass(ctx, mode, c.options, c.settle), copy: c, nonce: rand.Text()}
+	p.special = c.once
 	if err := p.walk(c.source, source, p.replica(target)); err != nil {
 		return Result{}, err
 	}
@@ -168,13 +171,24 @@ func CheckPresent(directory string, read fs.FileInfo) error {
 
 // Flush writes the copy to its disk.
 func (c *Copy) Flush() error {
-	if err := errors.Join(c.sweepLinks(), prefill.Flush(c.target)); err != nil {
+	if err := errors.Join(c.sweepLinks(), Flush(c.target)); err != nil {
 		return err
 	}
 	if err := os.Remove(c.target + unflushedSuffix); err != nil {
 		return err
 	}
 	return statefile.SyncDirectory(filepath.Dir(c.target))
+}
+
+// Flush syncs the file system of a directory, so that copied files survive a power failure. A
+// database assumes that the files it finds are on disk.
+func Flush(directory string) error {
+	file, err := os.Open(directory)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return os.NewSyscallError("sync "+directory, unix.Syncfs(int(file.Fd())))
 }
 
 // Forget removes a copy's index of hard links, which only later updates need.
@@ -196,6 +210,20 @@ func Clone(ctx context.Context, source, target string, options Options) (Result,
 	return result, c.Flush()
 }
 
+// Tree copies a directory in one Live pass, and does not flush the copy. The target must be missing
+// or empty, and nobody else may write to it or its parent. Tree keeps all that a [Copy] does, and
+// also sockets and devices. Files get the target's SELinux label, and extended attributes other
+// than ACLs are omitted if the target refuses them.
+//
+// A crash may leave a directory beside the target, whose name begins like the target's.
+func Tree(ctx context.Context, source, target string) error {
+	// A fixed name could be that of a tenant's file, if the target is inside another copy.
+	links := filepath.Join(filepath.Dir(target), clip.Bytes(filepath.Base(target), 200, "")+linksSuffix+rand.Text())
+	c := Copy{source: source, target: target, links: links, once: true, options: Options{}.withDefaults()}
+	_, err := c.Pass(ctx, Live)
+	return errors.Join(err, os.RemoveAll(links))
+}
+
 // tracksWrites reports whether a file system changes the ctime at the first write through mmap
 // after a flush. If it does not, like tmpfs, the last pass copies everything.
 func tracksWrites(directory *os.File) bool {
@@ -206,7 +234,7 @@ func tracksWrites(directory *os.File) bool {
 
 // sweepLinks removes the indexed hard links whose files are no longer in the target.
 func (c *Copy) sweepLinks() error {
-	links, err := openDirectory(unix.AT_FDCWD, c.target+linksSuffix)
+	links, err := openDirectory(unix.AT_FDCWD, c.links)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -237,14 +237,14 @@ func (r *receiver) open(directory int, name string, wanted uint32, linkTarget st
 		}
 		return openAt(directory, name, unix.O_WRONLY|unix.O_NOFOLLOW)
 	}
-	file, err := create(directory, name, wanted, linkTarget)
+	file, err := create(directory, name, wanted, 0, linkTarget)
 	if !errors.Is(err, fs.ErrExist) {
 		return file, err
 	}
 	if err := remove(directory, name); err != nil {
 		return nil, err
 	}
-	return create(directory, name, wanted, linkTarget)
+	return create(directory, name, wanted, 0, linkTarget)
 }
 
 // content applies a file's data and holes, up to its size.

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
@@ -160,7 +160,7 @@ func (j job) stage(ctx context.Context, request task.Restore, staging string) (j
 		}
 		done += part.Bytes
 	}
-	return record, fullDisk(prefill.Flush(staging))
+	return record, fullDisk(precopy.Flush(staging))
 }
 
 // planRestore chooses the parts to stage. It leaves out the directories that an existing container

@@ -13,7 +13,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/data/task"
-	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
@@ -110,7 +109,7 @@ func (j job) fillSnapshot(ctx context.Context, request task.Snapshot, staged str
 	if err != nil {
 		return task.Result{}, err
 	}
-	return result, prefill.Flush(staged)
+	return result, precopy.Flush(staged)
 }
 
 func (j job) deleteSnapshot(ctx context.Context, request task.DeleteSnapshot) error {

@@ -87,7 +87,7 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, inst
 
 // copyFromOuter copies what an outer attached volume has at a target, if it has anything. It
 // follows no link out of that volume. A shared volume is never copied, because another instance
-// could replace a directory with a link while cp walks it.
+// may be writing to it.
 func copyFromOuter(ctx context.Context, instance driver.Instance, mounts mountPlan, target, into string) (found bool, err error) {
 	outer, inside := mounts.beneath(target)
 	if outer.Type != mount.TypeBind {
@@ -115,9 +115,7 @@ func copyFromOuter(ctx context.Context, instance driver.Instance, mounts mountPl
 	if _, err := directory.Readdirnames(1); err == io.EOF {
 		return false, nil
 	}
-	command := exec.CommandContext(ctx, "cp", "-dRT", "--preserve=mode,ownership,timestamps,links", "/proc/self/fd/3/.", into)
-	command.ExtraFiles = []*os.File{directory}
-	return true, prefill.Run(ctx, command)
+	return true, prefill.Copy(ctx, fmt.Sprintf("/proc/self/fd/%d/.", directory.Fd()), into)
 }
 
 // userOf is the user of a container, by the files of its image.

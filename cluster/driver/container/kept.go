@@ -16,8 +16,8 @@ import (
 	"github.com/docker/docker/api/types/image"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 )
 
 // The engine cannot change the mounts of a container, so the driver replaces the container
@@ -177,7 +177,7 @@ func (d *Driver) syncEngine(ctx context.Context) error {
 		var errs error
 		for _, name := range directories {
 			if exists(name) { // else it is in another mount namespace
-				errs = errors.Join(errs, prefill.Flush(name))
+				errs = errors.Join(errs, precopy.Flush(name))
 			}
 		}
 		result <- errs

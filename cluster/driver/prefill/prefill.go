@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/internal/child"
 )
@@ -63,7 +64,7 @@ func Fill(volume string, user User, copying func(into string) (found bool, err e
 	if err := admit(into, user); err != nil {
 		return err
 	}
-	if err := Flush(into); err != nil {
+	if err := precopy.Flush(into); err != nil {
 		return err
 	}
 	// os.Rename replaces no directory; the kernel replaces an empty one
@@ -87,17 +88,6 @@ func stage(volume string, copying func(into string) (bool, error)) (into string,
 	}
 	found, err = copying(into)
 	return into, found, err
-}
-
-// Flush syncs the file system of a directory, so that copied files survive a power failure. A
-// database assumes that the files it finds are on disk.
-func Flush(directory string) error {
-	file, err := os.Open(directory)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	return os.NewSyscallError("sync "+directory, unix.Syncfs(int(file.Fd())))
 }
 
 // removeUnfinished removes what an interrupted Fill left. A program that still copies into it
@@ -152,20 +142,25 @@ func mayWrite(user User, owner, group int, mode os.FileMode) bool {
 	return allowed == write
 }
 
-// Run runs a program that copies, and classifies its errors for the launcher.
+// Copy copies a directory with [precopy.Tree], and classifies its errors for the launcher.
+func Copy(ctx context.Context, from, into string) error {
+	return classify(ctx, precopy.Tree(ctx, from, into))
+}
+
+// Run runs a program that unpacks an archive, and classifies its errors for the launcher.
 func Run(ctx context.Context, command *exec.Cmd) error {
-	defer child.Tie(command)()
-	var words strings.Builder
-	command.Stderr = &words
-	err := command.Run()
+	return classify(ctx, child.Run(ctx, command, nil))
+}
+
+func classify(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case strings.Contains(words.String(), "No space left"):
+	case child.DiskFull(err):
 		return fmt.Errorf("%w: the volume's disk is full; free some space there", cluster.ErrNoCapacity)
 	}
-	first, _, _ := strings.Cut(strings.TrimSpace(words.String()), "\n")
-	return fmt.Errorf("%w: cannot copy the image's files: %s (%w)", cluster.ErrUnavailable, first, err)
+	first, _, _ := strings.Cut(err.Error(), "\n")
+	return fmt.Errorf("%w: cannot copy the image's files: %s", cluster.ErrUnavailable, first)
 }

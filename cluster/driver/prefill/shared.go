@@ -12,6 +12,7 @@ import (
 	"github.com/gofrs/flock"
 	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -52,7 +53,7 @@ func FillShared(ctx context.Context, volume string, user User, copying func(into
 	} else if nothing {
 		return claim(volume, into, found, user)
 	}
-	if err := errors.Join(admit(into, user), Flush(into)); err != nil {
+	if err := errors.Join(admit(into, user), precopy.Flush(into)); err != nil {
 		return err
 	}
 	if err := os.Rename(into, volume+moving); err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 
@@ -125,12 +124,12 @@ func fill(ctx context.Context, v view, volume driver.Volume, described descripti
 		if from == "" {
 			return false, nil // the start reports whatever is in the way
 		}
-		return true, prefill.Run(ctx, exec.CommandContext(ctx, "cp", "-dRT", "--preserve=mode,ownership,timestamps,links", from, into))
+		return true, prefill.Copy(ctx, from, into)
 	})
 }
 
 // directoryAt is the node's path of a directory to copy; empty when there is none. One in a shared
-// volume does not count, because another instance could replace a part with a link while cp runs.
+// volume does not count, because another instance could replace a part of the path with a link.
 func (v view) directoryAt(name string) string {
 	inside, _, err := v.resolve(name)
 	if volume, _ := v.holder(inside); volume.Shared {

@@ -30,7 +30,7 @@ func (d *Driver) fillDisk(ctx context.Context, disk string, mib int64, origin st
 		if err != nil {
 			return err
 		}
-		if err := d.copyTree(ctx, source, disk); err != nil {
+		if err := d.run(ctx, "cp", "-a", "--reflink=auto", "--sparse=always", "-T", "--", source, disk); err != nil {
 			return err
 		}
 	case origin.Image != nil && origin.Image.Format != cluster.FormatQcow2 && origin.Image.Format != cluster.FormatRaw:
@@ -43,11 +43,6 @@ func (d *Driver) fillDisk(ctx context.Context, disk string, mib int64, origin st
 		return d.run(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "--", disk, size)
 	}
 	return d.run(ctx, "qemu-img", "resize", "-q", "-f", "qcow2", "--", disk, size)
-}
-
-// copyTree copies a file, or a directory with its content, to a new name.
-func (d *Driver) copyTree(ctx context.Context, from, to string) error {
-	return d.run(ctx, "cp", "-a", "--reflink=auto", "--sparse=always", "-T", "--", from, to)
 }
 
 // run runs a program that prints nothing unless it fails. The program ends with this process, even

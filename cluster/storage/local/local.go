@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
@@ -157,19 +158,21 @@ func (d *Driver) fill(ctx context.Context, directory string, volume storage.Volu
 }
 
 func (d *Driver) fillFiles(ctx context.Context, files string, origin storage.Origin) error {
+	// Containers run as any user, so the files' own modes must protect them.
+	if err := errors.Join(os.Mkdir(files, 0o755), os.Chmod(files, 0o755), label(files)); err != nil {
+		return err
+	}
 	switch {
 	case origin.Volume != "":
 		source, err := d.source(ctx, origin.Volume, cluster.ContentFiles)
 		if err != nil {
 			return err
 		}
-		return d.copyTree(ctx, source, files)
-	case origin.Image != nil && origin.Image.Format != cluster.FormatTar:
+		return precopy.Tree(ctx, source, files)
+	case origin.Image == nil:
+		return nil
+	case origin.Image.Format != cluster.FormatTar:
 		return fmt.Errorf("%w: a file system cannot be copied from %s", cluster.ErrInvalid, origin.Image.Format)
-	}
-	// Programs of containers run as any user, who protects the files in the volume.
-	if err := errors.Join(os.Mkdir(files, 0o755), os.Chmod(files, 0o755), label(files)); err != nil || origin.Image == nil {
-		return err
 	}
 	return unpack(ctx, origin.Image.Path, files)
 }
