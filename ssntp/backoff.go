@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // backoff is the wait before the next attempt. It is short after a connection that lasted, and
@@ -28,10 +30,5 @@ func (b *backoff) pause(ctx context.Context) {
 	if time.Since(b.since) >= b.limits.RetryMax {
 		b.wait = 0
 	}
-	timer := time.NewTimer(b.next(b.limits.RetryMax))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	wait.Sleep(ctx, b.next(b.limits.RetryMax))
 }

@@ -145,17 +145,17 @@ func (s *supervisor) connect(ctx context.Context, services []service) error {
 // logged once an hour.
 func retry(ctx context.Context, log *slog.Logger, f func() error) {
 	logged := rate.Sometimes{First: 3, Interval: time.Hour}
-	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
+	for retries := 0; ; retries++ {
 		began := time.Now()
 		err := f()
 		if err == nil || ctx.Err() != nil {
 			return
 		}
 		if time.Since(began) > stableAfter {
-			pause = firstRetry
+			retries = 0
 		}
 		logged.Do(func() { log.Info("retrying", "err", err) })
-		if wait.Sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, wait.Backoff(firstRetry, lastRetry, retries)) != nil {
 			return
 		}
 	}

@@ -38,8 +38,7 @@ func listen(ctx context.Context) (listening context.Context, alive, stop func())
 // that trying again does not mend is yielded last.
 func (c *Client) Watch(ctx context.Context, types ...string) iter.Seq2[api.Change, error] {
 	return func(yield func(api.Change, error) bool) {
-		pause := reconnect
-		for ctx.Err() == nil {
+		for retries := 0; ctx.Err() == nil; retries++ {
 			began := time.Now()
 			more, err := c.watchOnce(ctx, types, yield)
 			if !more || ctx.Err() != nil {
@@ -50,10 +49,9 @@ func (c *Client) Watch(ctx context.Context, types ...string) iter.Seq2[api.Chang
 				return
 			}
 			if time.Since(began) > reconnectTo {
-				pause = reconnect
+				retries = 0
 			}
-			wait.Sleep(ctx, pause)
-			pause = min(2*pause, reconnectTo)
+			wait.Sleep(ctx, wait.Backoff(reconnect, reconnectTo, retries))
 		}
 	}
 }

@@ -211,7 +211,7 @@ func (m *member) announce(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	var told sync.Map
-	for pause := view.Interval; !m.leaving(); pause = min(2*pause, maxAnnouncePause) {
+	for retries := 0; !m.leaving(); retries++ {
 		m.pruneAskers(ctx)
 		partners := m.book.read().askers()
 		for _, group := range byHost(m.ledger.read().where(func(r record) bool { return !r.HostLeft })) {
@@ -229,7 +229,7 @@ func (m *member) announce(ctx context.Context) {
 				told.Delete(p.ID)
 			}
 		})
-		if wait.Sleep(ctx, m.scale.Of(pause)) != nil {
+		if wait.Sleep(ctx, m.scale.Of(wait.Backoff(view.Interval, maxAnnouncePause, retries))) != nil {
 			return
 		}
 	}

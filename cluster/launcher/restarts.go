@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // restarts counts how often the node has restarted an instance by itself since the last start that
@@ -41,7 +42,7 @@ func pauseOf(row int, interrupted bool) time.Duration {
 	if row < 2 {
 		return 0
 	}
-	return min(longest, firstPause<<min(row-2, 10))
+	return wait.Backoff(firstPause, longest, row-2)
 }
 
 // startsAgain says whether the carrier has ended and will be restarted.

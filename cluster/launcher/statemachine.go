@@ -5,6 +5,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // operation is a step for an instance that takes time. At most one is in progress.
@@ -237,7 +238,7 @@ func (m *machine) failed(o outcome) action {
 }
 
 func backoff(attempts int) time.Duration {
-	return min(maxBackoff, minBackoff<<min(attempts-1, 10))
+	return wait.Backoff(minBackoff, maxBackoff, attempts-1)
 }
 
 // succeed notes what a successful operation changed.

@@ -78,6 +78,6 @@ func (db *DB) commit(ctx context.Context, tx *transaction, c RawTx) (Revision, e
 // backOff delays processes that keep losing to each other by random times.
 func (db *DB) backOff(ctx context.Context, lost int) {
 	if lost > 2 {
-		wait.Sleep(ctx, jitter(min(time.Millisecond<<min(lost-2, 8), 50*time.Millisecond)))
+		wait.Sleep(ctx, jitter(wait.Backoff(time.Millisecond, 50*time.Millisecond, lost-2)))
 	}
 }

@@ -92,9 +92,9 @@ func colouredLine(instance string, line client.LogLine) string {
 
 // follow is a live.Source. It begins again, ever less often, if a reading breaks off.
 func (l mergedLog) follow(ctx context.Context, stream *live.Stream) error {
-	for pause := 3 * time.Second; ; pause = min(2*pause, time.Minute) {
+	for retries := 0; ; retries++ {
 		_ = sendLog(ctx, l.budget, l.tenant, l.reader(client.Logs{Tail: screen.LogLines, Follow: true}, "", pageBacklog()), stream)
-		if err := wait.Sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, wait.Backoff(3*time.Second, time.Minute, retries)); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-// Package wait has a sleep and locks that a context can interrupt.
+// Package wait has a sleep and locks that a context can interrupt, and exponential backoff.
 package wait
 
 import (
@@ -17,4 +17,13 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	case <-time.After(d):
 		return nil
 	}
+}
+
+// Backoff returns the pause before a retry: first, doubled for each earlier retry, but at most
+// longest.
+func Backoff(first, longest time.Duration, retries int) time.Duration {
+	if retries = max(retries, 0); first > longest>>retries {
+		return longest
+	}
+	return first << retries
 }

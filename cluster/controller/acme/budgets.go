@@ -8,6 +8,7 @@ import (
 	"golang.org/x/net/publicsuffix"
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 const (
@@ -204,7 +205,7 @@ func backOff(b state.ACMEBackoff, f failure, digest string, now time.Time, longe
 	if b.Settings != digest {
 		b.Failures = 0
 	}
-	pause := min(firstPause<<min(b.Failures, 20), longest)
+	pause := wait.Backoff(firstPause, longest, b.Failures)
 	return state.ACMEBackoff{
 		Failures: b.Failures + 1,
 		Cause:    f.cause,

@@ -16,13 +16,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/schedule"
 	"github.com/ciaocloud/ciao/internal/sorting"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // action is what a job needs next.
 type action int
 
 const (
-	wait    action = iota
+	sleep   action = iota
 	begin          // start the run for the time step.at
 	rewind         // continue the schedule from now
 	create         // create the run's next instance
@@ -42,7 +43,7 @@ type step struct {
 	action   action
 	instance cluster.Instance // that it is about, if any
 	reason   string           // fail
-	at       time.Time        // begin; for wait, when to plan again, or zero
+	at       time.Time        // begin; for sleep, when to plan again, or zero
 }
 
 // situation is all that the next step of a job depends on.
@@ -72,7 +73,7 @@ func plan(s situation) step {
 	if s.job.Deleting {
 		return s.deleting()
 	}
-	if next := s.tidy(); next.action != wait {
+	if next := s.tidy(); next.action != sleep {
 		return next
 	}
 	if run, ok := underWay(s.job); ok {
@@ -180,7 +181,7 @@ func (s situation) running(run cluster.Run) step {
 		if !state.Ended(i.State) {
 			continue
 		}
-		due := i.Changed.Add(min(longestPause, firstPause<<min(i.Retries, 10)))
+		due := i.Changed.Add(wait.Backoff(firstPause, longestPause, i.Retries))
 		if !s.now.Before(due) || s.now.Before(i.Changed) { // or the clock was set back
 			return step{action: retry, instance: i}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/fair"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Limits on one loop's concurrent tasks. Tenants take turns, and no tenant gets all slots of a
@@ -75,7 +76,7 @@ func (c *Calls) Run(ctx context.Context, call Call) (task.Result, error) {
 	note, stop := c.notes(ctx, call.Note)
 	defer stop()
 	var troubled time.Time
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for retries := 0; ; retries++ {
 		begun := time.Now()
 		result, err := c.attempt(ctx, call, note)
 		if troubled.IsZero() || time.Since(begun) > call.Patience {
@@ -88,7 +89,7 @@ func (c *Calls) Run(ctx context.Context, call Call) (task.Result, error) {
 			return result, err
 		}
 		note(Status{State: cluster.CopyPending, Reason: state.Clip(err.Error()) + "; retrying"})
-		c.awaitNode(ctx, call.Node, pause)
+		c.awaitNode(ctx, call.Node, wait.Backoff(firstPause, longestPause, retries))
 	}
 }
 

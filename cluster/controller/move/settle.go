@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // This file has the steps that follow the store's decision about an attempt. They are repeated
@@ -54,7 +55,7 @@ var (
 // insist retries a step until it succeeds. It calls failed after each failure, and stops with its
 // error. It also stops with errOvertaken, errDisplaced, or the error of ctx.
 func (w worker) insist(ctx context.Context, m cluster.Move, node string, step task.Move, failed func(error) error) error {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for retries := 0; ; retries++ {
 		was := connected(w.Store.Latest(), node)
 		if step.Step == task.MoveRelease && displaced(w.Store.Latest(), m) {
 			return errDisplaced
@@ -66,7 +67,7 @@ func (w worker) insist(ctx context.Context, m cluster.Move, node string, step ta
 		if err := failed(err); err != nil {
 			return err
 		}
-		waiting, cancel := context.WithTimeout(ctx, w.scaled(pause))
+		waiting, cancel := context.WithTimeout(ctx, w.scaled(wait.Backoff(firstPause, longestPause, retries)))
 		w.await(waiting, 0, func(r store.Reader) bool {
 			_, err = current(r, m)
 			return err != nil || connected(r, node) != was

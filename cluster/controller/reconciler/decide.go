@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -377,7 +378,7 @@ func (d decider) ended() decision {
 	if !d.i.IsCNCI() || d.i.Desired != cluster.WantActive {
 		return decision{}
 	}
-	pause := d.t.CNCIRestart << min(d.m.revivals, 4)
+	pause := wait.Backoff(d.t.CNCIRestart, 16*d.t.CNCIRestart, d.m.revivals)
 	left := d.i.Changed.Add(pause).Sub(d.now)
 	if left <= 0 || left > pause { // more is left after the clock was set back
 		return decision{action: revive}

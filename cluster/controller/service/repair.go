@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // The pause before a restart doubles with each one. Restarts that are further apart than
@@ -29,7 +30,7 @@ func (p *planner) repair() {
 			m.Desired = cluster.WantStopped
 		case m.Member.Restarting && state.Ended(m.State) && p.attempt(m):
 			p.start(m)
-		case failed && !m.Member.Restarting && p.reached(m.Changed.Add(pause(p.retries(m), longestFailed))) && p.attempt(m):
+		case failed && !m.Member.Restarting && p.reached(m.Changed.Add(wait.Backoff(firstPause, longestFailed, p.retries(m)))) && p.attempt(m):
 			p.retry(m)
 			p.start(m)
 		case p.unhealthy(m):
@@ -40,10 +41,6 @@ func (p *planner) repair() {
 	if !busy && !p.s.cutOff {
 		p.restartOne(unhealthy)
 	}
-}
-
-func pause(retries int, longest time.Duration) time.Duration {
-	return min(firstPause<<min(retries, 10), longest)
 }
 
 func (p *planner) retries(m *member) int {
@@ -87,7 +84,7 @@ func (p *planner) recovering(m *member) bool {
 func (p *planner) restartOne(unhealthy []*member) {
 	slices.SortStableFunc(unhealthy, func(a, b *member) int { return a.Member.Retried.Compare(b.Member.Retried) })
 	for _, m := range unhealthy {
-		if n := p.retries(m); n > 0 && !p.reached(m.Member.Retried.Add(pause(n, longestUnready))) || !p.edit(m) {
+		if n := p.retries(m); n > 0 && !p.reached(m.Member.Retried.Add(wait.Backoff(firstPause, longestUnready, n))) || !p.edit(m) {
 			continue
 		}
 		summary := "Service " + p.service.Name + " restarts instance " + m.Name

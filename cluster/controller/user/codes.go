@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // TOTP has the parameters that every authenticator app supports: SHA-1, 6 digits and 30 seconds.
@@ -118,8 +119,7 @@ func (d *Directory) spendCode(user state.User, code string, now time.Time) (*sta
 		step := matchStep(string(key), code, now)
 		if step <= factor.Step {
 			if factor.Failures++; factor.Failures >= MaxWrongCodes {
-				doublings := min(factor.Failures-MaxWrongCodes, 16) // more would overflow
-				factor.Blocked = now.Add(min(firstBlock<<doublings, longestBlock)).UTC()
+				factor.Blocked = now.Add(wait.Backoff(firstBlock, longestBlock, factor.Failures-MaxWrongCodes)).UTC()
 			}
 			return &factor, errCode
 		}

@@ -137,7 +137,7 @@ func (d *Driver) resize(ctx context.Context, execution string, e driver.Executio
 // executed returns the exit code. The engine closes the streams a moment before it knows the code,
 // and reports 0 until then.
 func (d *Driver) executed(ctx context.Context, execution, doing string) (int, error) {
-	for again := time.Millisecond; ; again = min(2*again, time.Second) {
+	for retries := 0; ; retries++ {
 		result, err := d.inspectExecution(ctx, execution)
 		if err != nil {
 			return 0, classify(doing, err)
@@ -145,7 +145,7 @@ func (d *Driver) executed(ctx context.Context, execution, doing string) (int, er
 		if !result.Running {
 			return result.ExitCode, nil
 		}
-		if err := wait.Sleep(ctx, again); err != nil {
+		if err := wait.Sleep(ctx, wait.Backoff(time.Millisecond, time.Second, retries)); err != nil {
 			return 0, classify(doing, err)
 		}
 	}

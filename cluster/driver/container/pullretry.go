@@ -93,7 +93,7 @@ func (r *retries) failed(key string, err error, asked time.Duration) error {
 	case pullMissing.MatchString(text), cerrdefs.IsNotFound(err):
 		return fmt.Errorf("pull: %w: %v", cluster.ErrNotFound, err)
 	}
-	pause := max(min(firstPullPause<<min(failures-1, 10), lastPullPause), asked)
+	pause := max(wait.Backoff(firstPullPause, lastPullPause, failures-1), asked)
 	if r.next == nil {
 		r.next = map[string]retry{}
 	}

@@ -64,20 +64,19 @@ func relay(ctx context.Context, in <-chan string, out chan<- string) {
 
 // follow keeps an event stream open until ctx ends.
 func (d *Driver) follow(ctx context.Context, changed chan<- string) {
-	retry := firstRetry
-	for ctx.Err() == nil {
+	for retries := 0; ctx.Err() == nil; retries++ {
 		worked, err := d.stream(ctx, changed)
 		if worked {
-			retry = firstRetry
+			retries = 0
 			d.hooking.forget()
 			// the engine may be gone; this finds out at once
 			send(ctx, changed, "")
 		}
+		retry := wait.Backoff(firstRetry, lastRetry, retries)
 		d.log.Debug("the Docker Engine's event stream ended; reconnecting", "error", err, "retry", retry)
 		if wait.Sleep(ctx, retry) != nil {
 			return
 		}
-		retry = min(2*retry, lastRetry)
 	}
 }
 

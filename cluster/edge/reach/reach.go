@@ -27,6 +27,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/peer"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/internal/statefile"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Config configures a Reach. The functions are called without any of its locks.
@@ -202,7 +203,7 @@ func (a *attempts) begin() bool {
 
 // failed doubles the pause before the next call.
 func (a *attempts) failed(scale peer.Scale) {
-	a.next = time.Now().Add(scale.Of(min(refreshEvery, firstRetry<<min(a.Failures, 10))))
+	a.next = time.Now().Add(scale.Of(wait.Backoff(firstRetry, refreshEvery, a.Failures)))
 	a.Failures++
 }
 

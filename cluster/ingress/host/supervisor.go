@@ -146,7 +146,7 @@ func (s *supervisor) fail(why string) {
 	s.config.Logger.Warn("the ingress proxy has failed", "reason", why)
 	var pause time.Duration
 	if s.failures > 0 {
-		pause = min(firstRetry<<min(s.failures-1, 10), s.config.scaled(lastRetry))
+		pause = wait.Backoff(firstRetry, s.config.scaled(lastRetry), s.failures-1)
 	}
 	s.failures, s.failure, s.retryAt = s.failures+1, why, time.Now().Add(pause)
 }

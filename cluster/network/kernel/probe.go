@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // The time between the ARP requests of one Ping doubles within these bounds. The path to a new
@@ -54,7 +55,7 @@ func (p *ProbeNetwork) Ping(ctx context.Context, address netip.Addr, mac string)
 	}
 	answered := make(chan struct{}, 1)
 	defer p.await(address, answered)()
-	for pause := firstPingAgain; ; pause = min(2*pause, pingAgain) {
+	for retries := 0; ; retries++ {
 		if err := p.ask(address, to); err != nil {
 			return err
 		}
@@ -63,7 +64,7 @@ func (p *ProbeNetwork) Ping(ctx context.Context, address netip.Addr, mac string)
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pause):
+		case <-time.After(wait.Backoff(firstPingAgain, pingAgain, retries)):
 		}
 	}
 }

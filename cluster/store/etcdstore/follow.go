@@ -10,22 +10,23 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Follow implements store.Backend. The client resumes a watch after a lost connection. If etcd ends
 // a watch for another reason, such as the loss of its leader, Follow starts a new one after a
 // moment.
 func (b *Backend) Follow(ctx context.Context, after store.Revision, deliver func(store.RawCommit) error) error {
-	for delay := 10 * time.Millisecond; ; delay = min(2*delay, 3*time.Second) {
+	for retries := 0; ; retries++ {
 		reached, err := b.watch(ctx, after, deliver)
 		if err != nil {
 			return err
 		}
 		if reached > after {
-			after, delay = reached, 10*time.Millisecond
+			after, retries = reached, 0
 		}
 		select {
-		case <-time.After(delay):
+		case <-time.After(wait.Backoff(10*time.Millisecond, 3*time.Second, retries)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

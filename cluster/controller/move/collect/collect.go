@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 const (
@@ -96,7 +97,7 @@ func (c *collector) round(ctx context.Context, workers *loop.Workers) (time.Time
 
 // finish collects on a node until that succeeds.
 func (c *collector) finish(ctx context.Context, node string, l listing) error {
-	for pause := firstRetry; ; pause = min(2*pause, longestRetry) {
+	for retries := 0; ; retries++ {
 		err := c.collect(ctx, node)
 		if ctx.Err() != nil {
 			return nil
@@ -105,7 +106,7 @@ func (c *collector) finish(ctx context.Context, node string, l listing) error {
 			break
 		}
 		c.env.Logger.Warn("cannot settle the leftovers of moves yet; retrying", "node", node, "error", err)
-		loop.Sleep(ctx, pause)
+		loop.Sleep(ctx, wait.Backoff(firstRetry, longestRetry, retries))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

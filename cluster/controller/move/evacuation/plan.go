@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/move"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 const (
@@ -185,7 +186,7 @@ func (c cargo) failure(now time.Time) (reason string, cause cluster.Cause, until
 		return "", "", until
 	}
 	last := c.failures[len(c.failures)-1]
-	until = last.Finished.Add(min(firstBackoff<<min(len(c.failures)-1, 10), longestBackoff))
+	until = last.Finished.Add(wait.Backoff(firstBackoff, longestBackoff, len(c.failures)-1))
 	switch notLive := last.Cause == cluster.CauseNotLive; {
 	case last.Phase == cluster.MoveCancelled:
 		return "an operator has cancelled its move", cluster.CauseUnmovable, time.Time{}

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // report is what is known of a node's proxy.
@@ -104,14 +105,14 @@ func (p *peer) run(ctx context.Context) {
 	if p.proxy == nil {
 		return
 	}
-	for pause := p.timing.redial; ; pause = min(2*pause, p.timing.heartbeat) {
+	for retries := 0; ; retries++ {
 		if !p.missing.Load() {
 			begun := time.Now()
 			err := p.attend(ctx)
 			if time.Since(begun) > p.timing.heartbeat {
-				pause = p.timing.redial
+				retries = 0
 			}
-			if pause == p.timing.redial && ctx.Err() == nil {
+			if retries == 0 && ctx.Err() == nil {
 				p.logger.Info("no stream to an ingress node; retrying", slog.String("node", p.node), slog.Any("error", err))
 			}
 		}
@@ -119,8 +120,8 @@ func (p *peer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-p.returned:
-			pause = p.timing.redial
-		case <-time.After(pause):
+			retries = 0
+		case <-time.After(wait.Backoff(p.timing.redial, p.timing.heartbeat, retries)):
 		}
 	}
 }
