@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -51,8 +50,8 @@ func (s *session) compose() *cli.Command {
 // options adds the process's environment, input and working directory to the flags.
 func (m *composer) options(run *cli.Context, services []string) (options compose.Options, err error) {
 	options = m.flags
-	options.Services, options.Environ, options.Stdin = services, os.Environ(), run.App.Reader
-	options.WorkingDir, err = os.Getwd()
+	options.Services, options.Environ, options.Stdin = services, m.host.Environ(), run.App.Reader
+	options.WorkingDir, err = m.host.Getwd()
 	return options, err
 }
 

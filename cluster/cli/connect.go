@@ -15,7 +15,7 @@ import (
 // prefer the operator's certificate. Root on a cluster's first machine needs none of these.
 func (s *session) settings(operator bool) (client.Config, error) {
 	selection := s.config
-	selection.Operator = operator
+	selection.Operator, selection.Getenv = operator, s.host.Getenv
 	config, err := client.Lookup(selection)
 	if err != nil || selected(config) {
 		return config, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"time"
 
@@ -89,7 +88,7 @@ func (s *session) logout() *cli.Command {
 			if run.Args().Present() {
 				return deleteContexts(run, contexts, run.Args().First())
 			}
-			name := cmp.Or(s.config.Context, os.Getenv(client.EnvContext))
+			name := cmp.Or(s.config.Context, s.host.Getenv(client.EnvContext))
 			if name == "" {
 				if name, err = contexts.Current(); err != nil {
 					return err
@@ -118,7 +117,7 @@ func (s *session) listContexts(run *cli.Context, contexts client.Contexts) error
 	if err != nil {
 		return err
 	}
-	inUse, _ := client.Lookup(s.config) // if it fails, commands use none
+	inUse, _ := s.settings(user) // if it fails, commands use none
 	var saved []savedContext
 	for _, name := range names {
 		one := savedContext{Name: name, Current: name == inUse.Context, File: contexts.File(name)}
@@ -133,7 +132,7 @@ func (s *session) listContexts(run *cli.Context, contexts client.Contexts) error
 		saved = append(saved, one)
 	}
 	if current, _ := contexts.Current(); current != "" && inUse.Context == "" {
-		warnOfVariables(run.App.ErrWriter, current)
+		s.warnOfVariables(run.App.ErrWriter, current)
 	}
 	return terminal.List(run.App.Writer, s.output, saved, contextColumns)
 }
@@ -161,7 +160,7 @@ func (s *session) useContext(run *cli.Context, contexts client.Contexts) error {
 // switchTo follows a change of the current context. A shell uses it whatever the variables say.
 func (s *session) switchTo(w io.Writer, name string) {
 	if s.shell == nil {
-		warnOfVariables(w, name)
+		s.warnOfVariables(w, name)
 		return
 	}
 	s.shell.initial = client.Selection{Context: name}
@@ -179,14 +178,14 @@ func deleteContexts(run *cli.Context, contexts client.Contexts, names ...string)
 }
 
 // warnOfVariables warns if the environment keeps commands from using the current context.
-func warnOfVariables(w io.Writer, current string) {
+func (s *session) warnOfVariables(w io.Writer, current string) {
 	for _, variable := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvAPIKey, client.EnvContext} {
-		if value := os.Getenv(variable); value != "" && (variable != client.EnvContext || value != current) {
+		if value := s.host.Getenv(variable); value != "" && (variable != client.EnvContext || value != current) {
 			tell(w, "warning: %s is set and overrides the current context; unset the CIAO_ variables, or use --context %s", variable, current)
 			return
 		}
 	}
-	if tenant := os.Getenv(client.EnvTenant); tenant != "" {
+	if tenant := s.host.Getenv(client.EnvTenant); tenant != "" {
 		tell(w, "warning: %s is set, so commands act for tenant %q; unset it to use the context's", client.EnvTenant, tenant)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // ClientOnly implements [Commands] for a program that links no daemon, and refuses each of them.
-type ClientOnly struct{}
+type ClientOnly struct{ Process }
 
 func (ClientOnly) LocalOperator() (client.Config, bool) { return client.Config{}, false }
 

@@ -32,7 +32,24 @@ type Commands interface {
 	LocalOperator() (client.Config, bool)
 	RevokeLocally(clusterFile string, certificates []string) (list string, err error)
 	OpenLocalStore(run *cli.Context, clusterFile string) (LocalStore, error)
+
+	// The surroundings that select the cluster and the Compose project; see [Process].
+	Getenv(name string) string
+	Environ() []string
+	Getwd() (string, error)
 }
+
+// Process gives [Commands] the environment and the working directory of this process.
+type Process struct{}
+
+// Getenv is [os.Getenv].
+func (Process) Getenv(name string) string { return os.Getenv(name) }
+
+// Environ is [os.Environ].
+func (Process) Environ() []string { return os.Environ() }
+
+// Getwd is [os.Getwd].
+func (Process) Getwd() (string, error) { return os.Getwd() }
 
 // DefaultConfig is where daemons look for the cluster file.
 const DefaultConfig = "/etc/ciao/cluster.yaml"

@@ -14,7 +14,7 @@ import (
 )
 
 // Commands implements [host.Commands].
-type Commands struct{}
+type Commands struct{ host.Process }
 
 // LocalOperator returns the connection settings of root on the cluster's first machine.
 func (Commands) LocalOperator() (client.Config, bool) { return install.Machine{}.Operator() }
