@@ -47,6 +47,7 @@ instances:
 // TestPrintedWorkloadsCanBeCreatedAgain checks that the printed workloads and instances are valid
 // input files.
 func TestPrintedWorkloadsCanBeCreatedAgain(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	works(t, "create", "workload", file(t, strings.Replace(busybox, "name:", "visibility: public\nname:", 1)))
 	works(t, "apply", "-f", file(t, recipes), "--wait")

@@ -10,13 +10,13 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // Whatever is wrong after a good workload and a good instance, apply and its dry run say the same,
 // with file and line, and nothing is created.
 func TestApplyChecksEverythingFirst(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
 	works(t, "update", "quota", "blue", "instances", "10")
 	works(t, "create", "volume", "data", "--size", "1MiB")
@@ -56,6 +56,7 @@ func TestApplyChecksEverythingFirst(t *testing.T) {
 
 // Instances that fill the gaps of an entry are checked as well.
 func TestApplyChecksAHigherCount(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "update", "quota", "blue", "instances", "300")
 	works(t, "create", "instance", "busybox", "--name", "web")
@@ -68,6 +69,7 @@ func TestApplyChecksAHigherCount(t *testing.T) {
 
 // A signal cancels the context, which must end a command that is still reading.
 func TestReadingIsInterruptible(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	for _, args := range [][]string{{"apply", "-f", "-"}, {"create", "workload", "-"}} {
 		in, writer := io.Pipe()
@@ -77,7 +79,7 @@ func TestReadingIsInterruptible(t *testing.T) {
 			cancel()
 		}()
 		var out bytes.Buffer
-		if code := cli.Run(ctx, "1.2.3", args, terminal.Streams{In: in, Out: &out, Err: &out}); code != 130 {
+		if code := execute(ctx, t, args, terminal.Streams{In: in, Out: &out, Err: &out}); code != 130 {
 			t.Errorf("%s: exit code %d: %s", args, code, &out)
 		}
 		writer.Close()
@@ -86,6 +88,7 @@ func TestReadingIsInterruptible(t *testing.T) {
 
 // The dry run removes each batch again to stay linear, and must still count it.
 func TestApplyChecksTheStoredInstances(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "update", "quota", "blue", "stored_instances", "2")
 	name := file(t, "instances:\n- {name: a, workload: busybox}\n- {name: b, workload: busybox}\n- {name: c, workload: busybox}\n")
@@ -94,6 +97,7 @@ func TestApplyChecksTheStoredInstances(t *testing.T) {
 
 // A controller of an earlier release has no dry runs.
 func TestApplyToAnOlderController(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if strings.HasSuffix(r.URL.Path, "/dry-runs") {
@@ -109,6 +113,7 @@ func TestApplyToAnOlderController(t *testing.T) {
 
 // A tenant that has no watch left can still wait.
 func TestWaitWithoutAWatch(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	works(t, "create", "instance", "busybox", "--name", "a")
 	works(t, "stop", "instance", "a")

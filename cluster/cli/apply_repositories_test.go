@@ -50,6 +50,7 @@ func appliesRepository(t *testing.T, code int, says string, args ...string) {
 }
 
 func TestApplyRepositories(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	show := func() api.Repository {
 		return decode[api.Repository](t, works(t, "show", "repository", "offsite", "-o", "json"))
@@ -93,6 +94,7 @@ func TestApplyRepositories(t *testing.T) {
 }
 
 func TestApplyRefusesBadRepositories(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	for says, edits := range map[string][]string{
@@ -126,6 +128,7 @@ func TestApplyRefusesBadRepositories(t *testing.T) {
 }
 
 func TestScheduleThatNeverFires(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const never = "0 3 31 2 *"
 	for _, args := range [][]string{

@@ -43,6 +43,7 @@ func changes(t *testing.T, args ...string) (lines []string) {
 }
 
 func TestApplyServices(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	expect := func(what string, args []string, want ...string) {
 		t.Helper()
@@ -79,6 +80,7 @@ func TestApplyServices(t *testing.T) {
 }
 
 func TestRefusedApplyChangesNothing(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
 	works(t, "apply", "-f", file(t, "name: blog\nworkloads: [{name: db, kind: container, image: db}]\nservices: [{name: db, workload: db, count: 0}]"))
 	works(t, "update", "quota", "blue", "instances", "4")
@@ -114,6 +116,7 @@ func TestRefusedApplyChangesNothing(t *testing.T) {
 }
 
 func TestApplyNamesExistingVolumes(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
 	works(t, "create", "volume", "db-1-data", "--size", "1MiB")
 	got := changes(t, "-f", file(t, "workloads: [{name: db, kind: container, image: db, volumes: [{size_mib: 1, target: /data}]}]\nservices: [{name: db, workload: db}]"))
@@ -125,6 +128,7 @@ func TestApplyNamesExistingVolumes(t *testing.T) {
 // Only what differs is sent, so the next apply continues an interrupted one. A service that
 // somebody changes after the plan is left alone.
 func TestApplySendsOnlyChanges(t *testing.T) {
+	parallel(t)
 	a := apiservertest.New(t)
 	become(t, a)
 	var mu sync.Mutex

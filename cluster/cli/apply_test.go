@@ -33,6 +33,7 @@ func results(t *testing.T, args ...string) map[string]string {
 }
 
 func TestApply(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	name := file(t, manifest)
 	for _, step := range []struct {
@@ -65,6 +66,7 @@ func TestApply(t *testing.T) {
 
 // Another count in a file leads to that number of instances, or is refused.
 func TestApplyAnotherCount(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	scaled := func(count int) string {
 		return file(t, fmt.Sprintf("workloads: [{name: web, kind: container, image: busybox}]\ninstances: [{name: front, workload: web, count: %d}]\n", count))
@@ -81,6 +83,7 @@ func TestApplyAnotherCount(t *testing.T) {
 }
 
 func TestApplyRefusesContradictions(t *testing.T) {
+	parallel(t)
 	start(t) // has a workload busybox
 	works(t, "create", "instance", "busybox", "--name", "back")
 	refuses(t, 4, []string{"apply", "-f", file(t, manifest)}, "instance back is there with another workload", "nothing was changed")
@@ -101,6 +104,7 @@ func TestApplyRefusesContradictions(t *testing.T) {
 // What a file says of every kind is taken for the same when it is applied again, and for another
 // when it was changed.
 func TestApplyComparesRecipes(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const recipes = `workloads:
   - name: machine

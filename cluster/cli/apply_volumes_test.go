@@ -22,6 +22,7 @@ services:
 `
 
 func TestApplyVolumes(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	expect := func(got []string, want ...string) {
@@ -51,6 +52,7 @@ func TestApplyVolumes(t *testing.T) {
 }
 
 func TestNewContentOfAnEphemeralVolumeIsARevision(t *testing.T) {
+	parallel(t)
 	require.Root(t) // the node unpacks files of root
 	a := apiservertest.NewCluster(t)
 	become(t, a)

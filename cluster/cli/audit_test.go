@@ -10,6 +10,7 @@ import (
 )
 
 func TestListAudit(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	const name = "eve\x1b[2J\nroot"
 	a.Client(a.User(certs.User(name, apiservertest.Blue))).Forwarding("198.51.100.7").Nodes(t.Context(), "")

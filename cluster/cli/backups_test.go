@@ -45,6 +45,7 @@ func includes(t *testing.T, text string, wanted ...string) {
 }
 
 func TestBackupCommands(t *testing.T) {
+	parallel(t)
 	a, access := withRepository(t)
 	key, err := os.ReadFile(access[3])
 	require.NoError(t, err)
@@ -83,6 +84,7 @@ func TestBackupCommands(t *testing.T) {
 }
 
 func TestFailedBackupsAreLoud(t *testing.T) {
+	parallel(t)
 	a, _ := withRepository(t)
 	a.Repositories.With(shopBucket, func(r *backuptest.Repository) {
 		r.Failure, r.Damage = errors.New("the hook printed hunter2"), "a pack is missing"
@@ -111,6 +113,7 @@ func TestFailedBackupsAreLoud(t *testing.T) {
 }
 
 func TestOnlyOperatorsNameDirectories(t *testing.T) {
+	parallel(t)
 	_, access := withRepository(t)
 	create := []string{"create", "repository", "local", "/mnt/backup/blue", access[2], access[3]}
 	refuses(t, 5, create, "operator")
@@ -120,6 +123,7 @@ func TestOnlyOperatorsNameDirectories(t *testing.T) {
 }
 
 func TestWayBackFromADamagedRepository(t *testing.T) {
+	parallel(t)
 	a, access := withRepository(t)
 	a.Repositories.With(shopBucket, func(r *backuptest.Repository) { r.Damage = "a pack is missing" })
 	for _, args := range [][]string{{"backup", "--verify", "--wait"}, {"backup", "--wait"}} {
@@ -154,6 +158,7 @@ func TestBackupsWaitTheirTurn(t *testing.T) {
 }
 
 func TestMistakesWithBackups(t *testing.T) {
+	parallel(t)
 	a, access := withRepository(t)
 	typo := filepath.Join(t.TempDir(), "typo")
 	refuses(t, 2, []string{"create", "repository", "again", shopBucket, access[0], access[1], access[2], typo}, typo+" does not")

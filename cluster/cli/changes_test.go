@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func TestLifeOfInstances(t *testing.T) {
+	parallel(t)
 	start(t)
 	state := func(name, want string) {
 		t.Helper()
@@ -39,6 +39,7 @@ func TestLifeOfInstances(t *testing.T) {
 }
 
 func TestWaitForInstances(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--instances", "2", "--name", "web")
 	works(t, "stop", "instance", "web-1")
@@ -57,6 +58,7 @@ func TestWaitForInstances(t *testing.T) {
 }
 
 func TestEachOfSeveralIsTried(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--instances", "2", "--name", "web")
 	s := ciao(t, "stop", "instance", "web-1", "wbe-2", "web-2", "nothing-like-it", "-f", "{{.name}} {{.desired}}")
@@ -72,6 +74,7 @@ func TestEachOfSeveralIsTried(t *testing.T) {
 }
 
 func TestWaiting(t *testing.T) {
+	parallel(t)
 	start(t)
 	refuses(t, 9, []string{"create", "instance", "busybox", "--name", "web", "--wait", "--timeout", "100ms"}, "instance web is not there yet: it is pending", "ciao list events")
 	refuses(t, 9, []string{"create", "instance", "busybox", "--instances", "4", "--wait", "--timeout", "100ms"}, "4 of 4 instances are not there yet")
@@ -80,17 +83,18 @@ func TestWaiting(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	var out, problems bytes.Buffer
-	if code := cli.Run(ctx, "", []string{"create", "instance", "busybox", "--wait"}, terminal.Streams{Out: &out, Err: &problems}); code != 130 || out.Len() != 0 {
+	if code := execute(ctx, t, []string{"create", "instance", "busybox", "--wait"}, terminal.Streams{Out: &out, Err: &problems}); code != 130 || out.Len() != 0 {
 		t.Errorf("interrupted: exit code %d, output %q, said %q", code, out.String(), problems.String())
 	}
 }
 
 func TestWorkloads(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "show", "workload", "busybox")
 	var out, problems bytes.Buffer
 	streams := terminal.Streams{In: strings.NewReader(strings.Replace(busybox, "name: busybox", "name: piped", 1)), Out: &out, Err: &problems}
-	if code := cli.Run(t.Context(), "", []string{"create", "workload", "-", "-f", "{{.name}} {{.requirements.memory_mib}} {{json .command}}"}, streams); code != 0 || out.String() != "piped 64 [\"sleep\",\"60\"]\n" {
+	if code := execute(t.Context(), t, []string{"create", "workload", "-", "-f", "{{.name}} {{.requirements.memory_mib}} {{json .command}}"}, streams); code != 0 || out.String() != "piped 64 [\"sleep\",\"60\"]\n" {
 		t.Errorf("exit code %d, output %q, said %q", code, out.String(), problems.String())
 	}
 	if out := works(t, "delete", "workload", "piped"); out != "" {
@@ -99,12 +103,13 @@ func TestWorkloads(t *testing.T) {
 	refuses(t, 3, []string{"show", "workload", "piped"}, `workload "piped": not found`)
 	public := strings.Replace(busybox, "name: busybox", "name: shared\nvisibility: public", 1)
 	works(t, "create", "workload", file(t, public))
-	t.Setenv(client.EnvAdminCert, "")
+	setenv(t, client.EnvAdminCert, "")
 	refuses(t, 5, []string{"create", "workload", file(t, strings.Replace(public, "shared", "shared2", 1))}, "operator", client.EnvAdminCert)
 	refuses(t, 3, []string{"delete", "workload", "shared2"}, "did you mean shared?")
 }
 
 func TestTenantsAndQuotas(t *testing.T) {
+	parallel(t)
 	start(t)
 	const id = "44444444-4444-4444-8444-444444444444"
 	if got := works(t, "create", "tenant", "red", "--id", id, "--cidr-prefix-size", "28", "-f", "{{.id}} {{.name}} {{.subnet_bits}} {{.privileged_containers}}"); got != id+" red 28 false\n" {
@@ -137,6 +142,7 @@ func TestTenantsAndQuotas(t *testing.T) {
 }
 
 func TestEvents(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--name", "web")
 	works(t, "--admin", "--tenant", "green", "create", "workload", file(t, busybox))
@@ -160,6 +166,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestFollowingEvents(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--name", "before")
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -168,7 +175,7 @@ func TestFollowingEvents(t *testing.T) {
 	ended := make(chan int, 1)
 	go func() {
 		args := []string{"list", "events", "--follow", "-f", "{{.reason}} {{.message}}"}
-		ended <- cli.Run(ctx, "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: writer, Err: io.Discard})
+		ended <- execute(ctx, t, args, terminal.Streams{In: strings.NewReader(""), Out: writer, Err: io.Discard})
 		writer.Close()
 	}()
 	lines := bufio.NewScanner(reader)

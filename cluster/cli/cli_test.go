@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -30,7 +29,7 @@ type said struct {
 func ciao(t *testing.T, args ...string) said {
 	t.Helper()
 	var out, problems bytes.Buffer
-	code := cli.Run(t.Context(), "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: &problems})
+	code := execute(t.Context(), t, args, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: &problems})
 	return said{out.String(), problems.String(), code}
 }
 
@@ -73,19 +72,19 @@ func decode[T any](t *testing.T, text string) T {
 func nobody(t *testing.T) {
 	t.Helper()
 	for _, name := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvCA, client.EnvTenant, client.EnvContext, client.EnvAPIKey} {
-		t.Setenv(name, "")
+		setenv(t, name, "")
 	}
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // no contexts
+	setenv(t, "XDG_CONFIG_HOME", t.TempDir()) // no contexts
 }
 
 // become is the environment of a user of tenant blue who is an operator as well.
 func become(t *testing.T, a *apiservertest.API) {
 	t.Helper()
 	nobody(t)
-	t.Setenv(client.EnvController, a.Address)
-	t.Setenv(client.EnvCA, a.CA())
-	t.Setenv(client.EnvClientCert, a.Tenant(apiservertest.Blue))
-	t.Setenv(client.EnvAdminCert, a.Operator())
+	setenv(t, client.EnvController, a.Address)
+	setenv(t, client.EnvCA, a.CA())
+	setenv(t, client.EnvClientCert, a.Tenant(apiservertest.Blue))
+	setenv(t, client.EnvAdminCert, a.Operator())
 }
 
 func file(t *testing.T, text string) string {
@@ -97,10 +96,13 @@ func file(t *testing.T, text string) string {
 	return name
 }
 
+// pollEvery keeps a test that polls from taking the CPU from the others.
+const pollEvery = 20 * time.Millisecond
+
 // firstCNCI is the id of the tenant's CNCI, which is made after the first instance.
 func firstCNCI(t *testing.T) string {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(pollEvery) {
 		if ids := strings.Fields(works(t, "list", "cncis", "-f", "{{.id}}")); len(ids) > 0 {
 			return ids[0]
 		}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -28,7 +27,7 @@ func inBackground(t *testing.T, args ...string) (until func(pattern string) stri
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		cli.Run(ctx, "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: w, Err: w})
+		execute(ctx, t, args, terminal.Streams{In: strings.NewReader(""), Out: w, Err: w})
 		w.Close()
 	}()
 	t.Cleanup(func() { cancel(); r.Close(); <-ended })
@@ -61,6 +60,7 @@ func echoes(t *testing.T, address string) {
 }
 
 func TestPortForward(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	until := inBackground(t, "port-forward", "--address", "127.0.0.1", "web", ":7", ":8")
 	open, closed := strings.Fields(until("web:7"))[1], strings.Fields(until("web:8"))[1]
@@ -82,6 +82,7 @@ func TestPortForward(t *testing.T) {
 }
 
 func TestByLabel(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	works(t, "create", "instance", "idle", "--name", "front", "--instances", "2", "--label", "tier=front", "--wait")
 	for _, verb := range []string{"start", "stop", "restart"} {
@@ -101,6 +102,7 @@ func TestByLabel(t *testing.T) {
 }
 
 func TestEveryWatchedNounHasAWatch(t *testing.T) {
+	parallel(t)
 	for plural := range strings.FieldsSeq(works(t, "__completeNoDesc", "list", "")) {
 		kind := controller.ChangeKind(nouns.Singular(plural))
 		if plural == ":4" || kind == controller.ChangeAudit {
@@ -113,6 +115,7 @@ func TestEveryWatchedNounHasAWatch(t *testing.T) {
 }
 
 func TestListWatch(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	active := inBackground(t, "list", "instances", "--state", "active", "--watch")
 	recipes := inBackground(t, "list", "workloads", "-w", "-o", "json")
@@ -130,6 +133,7 @@ func TestListWatch(t *testing.T) {
 }
 
 func TestServiceInPlaceOfAnInstance(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	works(t, "create", "workload", file(t, "name: busybox\nkind: container\nimage: busybox\n"))
@@ -170,6 +174,7 @@ func TestServiceInPlaceOfAnInstance(t *testing.T) {
 }
 
 func TestFollowMoreLogsThanStreams(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	works(t, "create", "workload", file(t, "name: small\nkind: container\nimage: busybox\nrequirements: {vcpus: 0.01, memory_mib: 6}\n"))

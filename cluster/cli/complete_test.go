@@ -37,7 +37,7 @@ func serveNames(t *testing.T) {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a := apiservertest.New(t)
+	a := apiservertest.NewStill(t)
 	t.Setenv(client.EnvController, server.URL)
 	t.Setenv(client.EnvCA, ca)
 	t.Setenv(client.EnvClientCert, a.Tenant(apiservertest.Blue))

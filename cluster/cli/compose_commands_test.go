@@ -9,7 +9,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -17,6 +16,7 @@ import (
 )
 
 func TestComposeStopKillAndDetach(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", `services:
   web: {image: web}
@@ -46,6 +46,7 @@ func TestComposeStopKillAndDetach(t *testing.T) {
 }
 
 func TestComposeRemove(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", `services:
   web: {image: web, volumes: ["site:/www", /cache, "./data:/data"]}
@@ -57,7 +58,7 @@ volumes: {site: {}}
 	says(t, 0, "compose rm -f web", `^No stopped containers\n$`)
 	says(t, 0, "compose rm", `nothing is removed.*Going to remove shop-once-1 \[y/N\]`)
 	var out, log strings.Builder
-	code := cli.Run(t.Context(), "1", []string{"compose", "rm"}, terminal.Streams{In: strings.NewReader("y\n"), Out: &out, Err: &log})
+	code := execute(t.Context(), t, []string{"compose", "rm"}, terminal.Streams{In: strings.NewReader("y\n"), Out: &out, Err: &log})
 	if code != 0 || log.String() != "once: deleted\n" {
 		t.Errorf("after y: exit code %d, %s%s", code, &out, &log)
 	}
@@ -69,6 +70,7 @@ volumes: {site: {}}
 }
 
 func TestComposeNoRecreate(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   web: {image: web, secrets: [key], environment: [A=1], depends_on: [db]}
@@ -79,7 +81,7 @@ secrets: {key: {environment: SHOP_KEY}}
 	enterProject(t, "shop", text)
 	says(t, 0, "compose up")
 	says(t, 0, "compose stop db")
-	t.Setenv("SHOP_KEY", "two")
+	setenv(t, "SHOP_KEY", "two")
 	rewrite(t, text, "A=1", "A=2", "data:/data", "other:/data", "services:", "services:\n  new: {image: web, depends_on: [db]}")
 	says(t, 2, "compose up --no-recreate --force-recreate", `cannot be combined`)
 	says(t, 0, "compose up --no-recreate", `db +started`, `new +created`, `web +unchanged`)
@@ -89,6 +91,7 @@ secrets: {key: {environment: SHOP_KEY}}
 }
 
 func TestComposeExitCodeFrom(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   db: {image: db}
@@ -120,6 +123,7 @@ func TestComposeExitCodeFrom(t *testing.T) {
 }
 
 func TestComposeRestartSendsMountedFiles(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   proxy: {image: web, environment: [A=1], volumes: ["./nginx.conf:/etc/nginx.conf"], secrets: [key]}
@@ -128,17 +132,17 @@ func TestComposeRestartSendsMountedFiles(t *testing.T) {
 secrets: {key: {environment: SHOP_KEY}, cert: {file: cert.pem}}
 `
 	enterProject(t, "shop", text)
-	require.NoError(t, os.CopyFS(".", fstest.MapFS{
+	require.NoError(t, os.CopyFS(inDirectory(t, "."), fstest.MapFS{
 		"nginx.conf": {Data: []byte("old")},
 		"html/index": {Data: []byte("old")},
 		"cert.pem":   {Data: []byte("old")},
 	}))
 	says(t, 0, "compose up")
 	for _, name := range []string{"nginx.conf", "html/index", "cert.pem"} {
-		require.NoError(t, os.WriteFile(name, []byte("edited"), 0o644))
+		require.NoError(t, os.WriteFile(inDirectory(t, name), []byte("edited"), 0o644))
 	}
 	rewrite(t, text, "A=1", "A=2")
-	t.Setenv("SHOP_KEY", "two")
+	setenv(t, "SHOP_KEY", "two")
 	says(t, 0, "compose restart proxy", `proxy: running\n$`)
 	says(t, 0, "show workload shop-proxy -o json", `"content": *"edited"`, `"A": *"1"`)
 	says(t, 0, "compose up --dry-run", `image +shop-mount-html +outdated`, `secret +shop-cert +outdated`, `secret +shop-key +outdated`)
@@ -149,7 +153,7 @@ secrets: {key: {environment: SHOP_KEY}, cert: {file: cert.pem}}
 		t.Error("site has kept its copy of the folder")
 	}
 	rewrite(t, text)
-	t.Setenv("SHOP_KEY", "one")
+	setenv(t, "SHOP_KEY", "one")
 	if plan := works(t, "compose", "up", "--dry-run"); strings.Contains(plan, "outdated") {
 		t.Errorf("restart has not sent everything:\n%s", plan)
 	}
@@ -157,11 +161,12 @@ secrets: {key: {environment: SHOP_KEY}, cert: {file: cert.pem}}
 	before = works(t, "show", "instance", "shop-proxy-1", "-f", "{{.id}}")
 	says(t, 0, "compose restart proxy") // without an edit, it keeps its container
 	says(t, 0, "show instance shop-proxy-1 -f {{.id}}", before)
-	require.NoError(t, os.Remove("cert.pem"))
+	require.NoError(t, os.Remove(inDirectory(t, "cert.pem")))
 	says(t, 0, "compose restart tls", `warning: the services keep the mounted files.*cert.pem`)
 }
 
 func TestComposeNamesTheRemedyForALostVolume(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	enterProject(t, "shop", `services: {db: {image: db, volumes: ["data:/data"]}, web: {image: web}}
@@ -186,6 +191,7 @@ volumes: {data: {}}`)
 }
 
 func TestComposeExecNamesAMissingNode(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	enterProject(t, "shop", `services: {db: {image: db, x-ciao: {on_lost: wait}}}`)
@@ -201,6 +207,7 @@ func TestComposeExecNamesAMissingNode(t *testing.T) {
 }
 
 func TestComposeUpJudgesTheEditOfAStoppedService(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services: {db: {image: "simulated/volume:1", environment: [A=1]}}`
 	enterProject(t, "shop", text)
@@ -217,6 +224,7 @@ func TestComposeUpJudgesTheEditOfAStoppedService(t *testing.T) {
 }
 
 func TestComposeRestartTouchesOnlyItsServices(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services: {db: {image: db}, app: {image: web, depends_on: [db]}, old: {image: web}}`
 	enterProject(t, "shop", text)
@@ -230,6 +238,7 @@ func TestComposeRestartTouchesOnlyItsServices(t *testing.T) {
 }
 
 func TestComposeSeesNoRenameInAServiceThatIsLeftOut(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", `{services: {a: {image: db, volumes: ["one:/data"]}, b: {image: db, volumes: ["two:/data"]}}, volumes: {one: {}, two: {}}}`)
 	says(t, 0, "compose up a")

@@ -14,6 +14,7 @@ import (
 )
 
 func TestComposeDownKeepsMountedFolders(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   app: {image: web, secrets: [key], volumes: ["./library:/data", "./full:/full", "./app.db:/app.db", "mount-x:/x", /cache]}
@@ -22,23 +23,24 @@ secrets: {key: {environment: SHOP_KEY}}
 `
 	const folders = "shop-mount-app-db, shop-mount-full, shop-mount-library"
 	enterProject(t, "shop", text)
-	require.NoError(t, os.CopyFS(".", fstest.MapFS{"full/a": {}, "app.db": {}}))
+	require.NoError(t, os.CopyFS(inDirectory(t, "."), fstest.MapFS{"full/a": {}, "app.db": {}}))
 	says(t, 0, "compose up")
 	says(t, 0, "compose down -v app", "kept volumes of mounted folders: "+folders+"; `down -v --folder-volumes`",
 		`deleted volumes: shop-app-1-cache, shop-mount-x\n`)
 
 	says(t, 0, "compose up")
-	require.NoError(t, os.Unsetenv("SHOP_KEY")) // the files no longer translate
+	setenv(t, "SHOP_KEY", "") // the files no longer translate
 	says(t, 0, "compose down -v", "mounted folders: "+folders+";", `deleted volumes: shop-app-1-cache, shop-mount-x\n`)
 	says(t, 0, "list secrets -f {{.name}}", `^$`)
 
-	t.Chdir(t.TempDir())
+	chdir(t, t.TempDir())
 	says(t, 0, "compose -p shop down -v", "mounted folders: "+folders+";")
 	says(t, 0, "compose -p shop down -v --folder-volumes", "deleted volumes: "+folders+"\n")
 	says(t, 0, "list volumes -f {{.name}}", `^$`)
 }
 
 func TestComposeDownKeepsWhatLeftTheFiles(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const gone = `  db: {image: db, secrets: [key], volumes: ["old:/data", /own, "./dump:/dump"]}
   cache: {image: "simulated/volume:1"}
@@ -77,9 +79,7 @@ func enterTwins(t *testing.T, text string) (prod, staging string) {
 	t.Helper()
 	enter := func() string {
 		enterProject(t, "wiki", text)
-		directory, err := os.Getwd()
-		require.NoError(t, err)
-		return directory
+		return inDirectory(t, ".")
 	}
 	staging = enter()
 	return enter(), staging
@@ -88,6 +88,7 @@ func enterTwins(t *testing.T, text string) (prod, staging string) {
 const composeWiki = `services: {app: {image: web, volumes: ["./data:/data"]}}`
 
 func TestComposeVolumesRememberTheirDirectory(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	prod, staging := enterTwins(t, composeWiki)
@@ -99,10 +100,10 @@ func TestComposeVolumesRememberTheirDirectory(t *testing.T) {
 			says(t, 0, "delete service wiki-app --wait")
 		},
 	} {
-		t.Chdir(prod)
+		chdir(t, prod)
 		says(t, 0, "compose up")
 		end()
-		t.Chdir(staging)
+		chdir(t, staging)
 		for _, line := range []string{"up", "up --force", "down -v", "down -v --folder-volumes"} {
 			says(t, 4, "compose "+line, `project wiki was started from \S+ and still has volumes`)
 		}
@@ -112,22 +113,23 @@ func TestComposeVolumesRememberTheirDirectory(t *testing.T) {
 	says(t, 4, "compose up")
 	says(t, 0, "compose up --take-over")
 	says(t, 0, "compose down")
-	t.Chdir(prod)
+	chdir(t, prod)
 	says(t, 4, "compose up")
 
 	forgetDirectories(a) // it was down before the upgrade
 	says(t, 4, "compose down -v --folder-volumes", `directory that created wiki-mount-data is unknown`)
 	says(t, 0, "compose up", `note: the directory that created wiki-mount-data is unknown`)
 	says(t, 0, "compose down -v --folder-volumes", `deleted volumes: wiki-mount-data`)
-	t.Chdir(staging)
+	chdir(t, staging)
 	says(t, 0, "compose up")
 }
 
 func TestComposeNamedTwinGetsNoFolders(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	prod, staging := enterTwins(t, "name: wiki\n"+composeWiki)
 	says(t, 0, "compose up")
-	t.Chdir(staging)
+	chdir(t, staging)
 	says(t, 4, "compose up", `nothing was changed.*keeps the mounted folders of`)
 	says(t, 4, "compose down -v --folder-volumes", `keeps the mounted folders of`)
 	says(t, 0, "compose ps --services", `^app\n$`)
@@ -136,6 +138,7 @@ func TestComposeNamedTwinGetsNoFolders(t *testing.T) {
 }
 
 func TestComposeDownDeploysNothing(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services: {db: {image: "simulated/volume:1", ports: ["5432:5432"], environment: [VERSION=1]}}`
 	enterProject(t, "shop", text)
@@ -148,6 +151,7 @@ func TestComposeDownDeploysNothing(t *testing.T) {
 }
 
 func TestComposeRenewsVolumesOfAProjectThatIsDown(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", `services: {web: {image: web, volumes: [/cache]}, db: {image: db, volumes: [/data]}}`)
 	id := func(volume string) string { return works(t, "show", "volume", volume, "-f", "{{.id}}") }

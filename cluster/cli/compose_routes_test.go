@@ -8,6 +8,7 @@ import (
 )
 
 func TestComposeRoutes(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   web:
@@ -35,6 +36,7 @@ func TestComposeRoutes(t *testing.T) {
 }
 
 func TestManifestRoutes(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const head = "name: shop\nworkloads: [{name: w, kind: container, image: w}]\nservices:\n"
 	apply := func(services string) string { return "apply -f " + file(t, head+services) }
@@ -50,6 +52,7 @@ func TestManifestRoutes(t *testing.T) {
 }
 
 func TestLostProtectionsAreNamed(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `name: shop
 security_groups: [{name: g, outbound: none}]

@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func TestComposeRun(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", composeShop)
 	says(t, 2, "compose run -w srv web", `not an absolute path`)
@@ -24,7 +24,7 @@ func TestComposeRun(t *testing.T) {
 
 	var out, problems bytes.Buffer
 	streams := terminal.Streams{In: strings.NewReader("rows"), Out: &out, Err: &problems}
-	code := cli.Run(t.Context(), "1", strings.Fields("compose run --rm -T web exit 7"), streams)
+	code := execute(t.Context(), t, strings.Fields("compose run --rm -T web exit 7"), streams)
 	if code != 7 || out.String() != "rows" || !regexp.MustCompile(`(?s)migrate: completed\n.*exited with code 7\n$`).Match(problems.Bytes()) {
 		t.Errorf("exit code %d, output %q, error output %q", code, &out, &problems)
 	}
@@ -35,8 +35,8 @@ func TestComposeRun(t *testing.T) {
 	says(t, 0, "list jobs -f {{.name}}", `^$`)
 
 	says(t, 0, "compose run -d db_main", `(?m)^shop-db-main-run-\w+-1-1$`)
-	require.NoError(t, os.WriteFile("manifest.yaml", []byte("name: shop\nvolumes: [{name: other, size_mib: 1}]\n"), 0o600))
-	says(t, 0, "apply -f manifest.yaml --prune") // it lists no one-off container, and so prunes none
+	require.NoError(t, os.WriteFile(inDirectory(t, "manifest.yaml"), []byte("name: shop\nvolumes: [{name: other, size_mib: 1}]\n"), 0o600))
+	says(t, 0, "apply --prune -f "+inDirectory(t, "manifest.yaml")) // it lists no one-off container, and so prunes none
 	says(t, 0, "compose up --force-recreate")
 	says(t, 0, "compose down -v", `one-off container shop-db-main-run-\S+ still runs`)
 	says(t, 0, "list volumes -f {{.name}}", `shop-data\n`)
@@ -44,6 +44,7 @@ func TestComposeRun(t *testing.T) {
 }
 
 func TestComposeRunDefeatsNoGuard(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   db: {image: db, volumes: ["data:/data"]}
@@ -64,6 +65,7 @@ volumes: {data: {}, two: {}}
 }
 
 func TestComposePullUpdatesOnlyWhatHasChanged(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	var outdated atomic.Pointer[string] // the path of an instance's image

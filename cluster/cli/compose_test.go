@@ -17,7 +17,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/stream"
@@ -44,15 +43,15 @@ func enterProject(t *testing.T, name, text string) {
 	if err := os.Mkdir(directory, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	t.Chdir(directory)
-	t.Setenv("SHOP_KEY", "one")
+	chdir(t, directory)
+	setenv(t, "SHOP_KEY", "one")
 	rewrite(t, text)
 }
 
 // rewrite writes compose.yaml with replacements, which are pairs of old and new text.
 func rewrite(t *testing.T, text string, pairs ...string) {
 	t.Helper()
-	if err := os.WriteFile("compose.yaml", []byte(strings.NewReplacer(pairs...).Replace(text)), 0o600); err != nil {
+	if err := os.WriteFile(inDirectory(t, "compose.yaml"), []byte(strings.NewReplacer(pairs...).Replace(text)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -72,6 +71,7 @@ func says(t *testing.T, code int, line string, patterns ...string) {
 }
 
 func TestComposeLifecycle(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	var writes atomic.Int32
@@ -89,18 +89,18 @@ func TestComposeLifecycle(t *testing.T) {
 	says(t, 0, "compose -f compose.yaml --profile debug up -d --wait", `web +created +running +\S+:8080->80/tcp\n`)
 	writes.Store(0)
 	says(t, 0, "compose up --remove-orphans", `migrate +unchanged +completed`)
-	says(t, 0, "apply -f compose.yaml", `web +unchanged`)
+	says(t, 0, "apply -f "+inDirectory(t, "compose.yaml"), `web +unchanged`)
 	if writes.Load() > 0 {
 		t.Error("an up without changes has written")
 	}
 
-	t.Setenv("SHOP_KEY", "two")
+	setenv(t, "SHOP_KEY", "two")
 	says(t, 0, "compose stop db_main migrate", `^db_main: stopped\n$`)
 	says(t, 0, "compose ps --services", `^tools\nweb\n$`)
 	says(t, 4, "compose exec db_main true", `not running \(stopped\)`)
 	says(t, 0, "compose up", `db_main +started`, `migrate +unchanged`, `web +changed`)
 
-	t.Chdir(t.TempDir())
+	chdir(t, t.TempDir())
 	says(t, 0, "compose -p shop restart migrate", `^migrate: restarting\n.*migrate: completed\n$`)
 	says(t, 0, "compose -p shop exec -T web hello -p", `^hello -p\n$`)
 	says(t, 3, "compose -p shop exec --index 2 web true", `no instance 2`)
@@ -164,6 +164,7 @@ func TestComposeDockerFlags(t *testing.T) {
 }
 
 func TestComposeSkipsInactiveProfiles(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   main: {image: web, ports: ["84"], volumes: ["both:/both", "own:/own", /cache]}
@@ -187,6 +188,7 @@ secrets: {key: {environment: SHOP_KEY}}
 }
 
 func TestComposeQuotaCountsTheProjectAsRequested(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	a.Change(func(tx store.Tx) error {
@@ -199,6 +201,7 @@ func TestComposeQuotaCountsTheProjectAsRequested(t *testing.T) {
 }
 
 func TestComposeRecreatesNothingOverQuota(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	limit := func(instances cluster.Limit) {
@@ -225,6 +228,7 @@ func TestComposeRecreatesNothingOverQuota(t *testing.T) {
 }
 
 func TestComposeFailures(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", composeShop)
 	rewrite(t, composeShop, "exit 0", "exit 3")
@@ -237,7 +241,7 @@ func TestComposeFailures(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	log := &strings.Builder{}
-	if code := cli.Run(ctx, "1", []string{"compose", "up"}, terminal.Streams{Out: log, Err: io.MultiWriter(log, interrupter(interrupt))}); code != 130 || !strings.Contains(log.String(), "nothing is lost") {
+	if code := execute(ctx, t, []string{"compose", "up"}, terminal.Streams{Out: log, Err: io.MultiWriter(log, interrupter(interrupt))}); code != 130 || !strings.Contains(log.String(), "nothing is lost") {
 		t.Errorf("after Ctrl-C: exit code %d, %s", code, log)
 	}
 	rewrite(t, composeShop)
@@ -250,6 +254,7 @@ func TestComposeFailures(t *testing.T) {
 }
 
 func TestComposeKeepsData(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   cache: {image: "simulated/volume:1", ports: ["6379:6379"], environment: [A=1], volumes: [/tmp/own, "outer:/outer"]}
@@ -284,6 +289,7 @@ volumes: {outer: {external: true, name: shop-outer}}
 }
 
 func TestComposeSwapsNoVolumeSilently(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services: {db: {image: db, volumes: ["./data:/data"]}}`
 	enterProject(t, "shop", text)
@@ -304,6 +310,7 @@ func TestComposeSwapsNoVolumeSilently(t *testing.T) {
 }
 
 func TestComposeRefusesEveryKindOfSwap(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   db:
@@ -334,6 +341,7 @@ volumes: {dd: {}, ee: {}, parts: {}}
 }
 
 func TestComposeHidesNoDataSilently(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	var gone atomic.Bool // the node has lost the container
@@ -359,7 +367,7 @@ volumes: {plain: {}, both: {}, used: {}}
 	says(t, 0, "compose up")
 	rewrite(t, text, "MOUNT", "", `, "used:/used"`, "")
 	says(t, 0, "compose up --force")
-	if err := os.CopyFS(".", fstest.MapFS{"full/a": {}, "empty/.gitkeep": {}}); err != nil {
+	if err := os.CopyFS(inDirectory(t, "."), fstest.MapFS{"full/a": {}, "empty/.gitkeep": {}}); err != nil {
 		t.Fatal(err)
 	}
 	for _, mount := range []string{
@@ -384,6 +392,7 @@ volumes: {plain: {}, both: {}, used: {}}
 }
 
 func TestComposeVolumesOfOtherServices(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   db: {image: db, volumes: ["data:/data"]}
@@ -391,10 +400,10 @@ volumes: {data: {}}
 `
 	enterProject(t, "shop", text)
 	var archive bytes.Buffer // as the manual brings a volume along from Docker
-	if w := tar.NewWriter(&archive); errors.Join(w.AddFS(fstest.MapFS{"a": {}}), w.Close(), os.WriteFile("data.tar", archive.Bytes(), 0o600)) != nil {
+	if w := tar.NewWriter(&archive); errors.Join(w.AddFS(fstest.MapFS{"a": {}}), w.Close(), os.WriteFile(inDirectory(t, "data.tar"), archive.Bytes(), 0o600)) != nil {
 		t.Fatal("no archive")
 	}
-	works(t, "create", "image", "old-data", "data.tar")
+	works(t, "create", "image", "old-data", inDirectory(t, "data.tar"))
 	works(t, "create", "volume", "moved-data", "--image", "old-data", "--size", "1GiB")
 	says(t, 0, "compose -p moved up")
 
@@ -409,6 +418,7 @@ volumes: {data: {}}
 }
 
 func TestComposeKeepsWhatBecameExternal(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services: {db: {image: db, secrets: [key], volumes: ["data:/data"]}}
 volumes: {data: {}}
@@ -419,12 +429,13 @@ secrets: {key: {environment: SHOP_KEY}}
 	rewrite(t, text, "{}", "{external: true, name: shop_data}", "environment: SHOP_KEY", "external: true, name: shop-key")
 	says(t, 0, "compose down -v")
 	says(t, 0, "compose up")
-	t.Chdir(t.TempDir())
+	chdir(t, t.TempDir())
 	says(t, 0, "compose -p shop down -v")
 	says(t, 0, "list volumes -f {{.name}}", `^shop-data\n$`)
 }
 
 func TestComposeTouchesOnlyItsOwn(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	manifest := file(t, `name: shop
 volumes: [{name: plain, size_mib: 1}]

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -18,6 +17,7 @@ import (
 )
 
 func TestComposeRenewPullsBeforeItDeletes(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services: {db: {image: "db:1", volumes: [/data]}}`
 	enterProject(t, "shop", text)
@@ -48,6 +48,7 @@ func (i interruptAt) Write(data []byte) (int, error) {
 }
 
 func TestComposeSaysThatItWaitsForANode(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	enterProject(t, "shop", `services: {db: {image: db, x-ciao: {on_lost: wait}}}`)
@@ -62,7 +63,7 @@ func TestComposeSaysThatItWaitsForANode(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		log := interruptAt{"waiting for the node of shop-db-1", cancel}
-		cli.Run(ctx, "1.2.3", []string{"compose", command}, terminal.Streams{In: strings.NewReader(""), Out: io.Discard, Err: log})
+		execute(ctx, t, []string{"compose", command}, terminal.Streams{In: strings.NewReader(""), Out: io.Discard, Err: log})
 		if !errors.Is(ctx.Err(), context.Canceled) {
 			t.Errorf("compose %s has not named the node", command)
 		}

@@ -15,6 +15,7 @@ import (
 
 // The test plays the leader's loop and the machines.
 func TestControllerCommands(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewPromotable(t)
 	become(t, a)
 	refuses(t, 3, []string{"promote", "node", "second", "thrid"}, "did you mean third")

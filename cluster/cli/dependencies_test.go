@@ -9,6 +9,7 @@ import (
 )
 
 func TestApplyWithDependencies(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	const manifest = `name: shop

@@ -36,6 +36,7 @@ func TestEdgeRunReadsItsLine(t *testing.T) {
 }
 
 func TestEdgeDryRunPrintsARequestFile(t *testing.T) {
+	parallel(t)
 	printed := works(t, "edge", "run", "../../examples/edge-request.yml", "-e", "A=1", "--dry-run", "-o", "yaml")
 	if again := works(t, "edge", "run", file(t, printed), "--dry-run", "-o", "yaml"); again != printed || strings.Count(printed, "A: ") != 2 {
 		t.Errorf("printed\n%s\nand then\n%s", printed, again)
@@ -43,6 +44,7 @@ func TestEdgeDryRunPrintsARequestFile(t *testing.T) {
 }
 
 func TestEdgeRefusals(t *testing.T) {
+	parallel(t)
 	token := "ciao1." + strings.Repeat("0", 64) + "." + strings.Repeat("A", 32)
 	for _, test := range []struct {
 		line string

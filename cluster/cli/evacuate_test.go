@@ -11,6 +11,7 @@ import (
 
 // TestEvacuateWaitsForTheNodeState checks that a command shows the state after its change.
 func TestEvacuateWaitsForTheNodeState(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	node := works(t, "list", "nodes", "-f", "{{.hostname}}")
 	node = node[:len(node)-1]

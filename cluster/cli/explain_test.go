@@ -40,6 +40,7 @@ func container(name, more string) string {
 // The first round also places the tenant's CNCI. e-pvm is left to the tests of package placement,
 // because here it would follow the load of the machine.
 func TestExplainWorkloadAgreesWithPlacement(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	a.AddNode()
 	a.AddNode()
@@ -66,6 +67,7 @@ func TestExplainWorkloadAgreesWithPlacement(t *testing.T) {
 }
 
 func TestExplainWorkload(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	web := file(t, busybox)
@@ -107,6 +109,7 @@ func TestExplainWorkload(t *testing.T) {
 }
 
 func TestExplainInstance(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	works(t, "create", "workload", file(t, container("apart", "requirements: {spread: g, placement: pack}")))
@@ -133,6 +136,7 @@ func TestExplainInstance(t *testing.T) {
 }
 
 func TestExplainWithoutScheduler(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--name", "web")
 	explains(t, "explain instance web", "web is pending: ", "now: unknown, because the controller is not connected to the scheduler")

@@ -11,6 +11,7 @@ import (
 )
 
 func TestHealth(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	for check, says := range map[string]string{
@@ -40,6 +41,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestHealthHeaders(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	checking := func(name, headers string) string {
 		return file(t, container(name, "health: {port: 80, path: /, headers: {"+headers+"}}"))
@@ -62,6 +64,7 @@ func TestHealthHeaders(t *testing.T) {
 }
 
 func TestExplainService(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	c := a.Client(a.Tenant(apiservertest.Blue))

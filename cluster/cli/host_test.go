@@ -5,6 +5,7 @@ package cli_test
 import "testing"
 
 func TestCommandsOfThisMachineRefuseAnotherCluster(t *testing.T) {
+	parallel(t)
 	root := t.TempDir()
 	for _, args := range [][]string{
 		{"--context", "staging", "stop", "controller", "--root", root},
@@ -17,5 +18,6 @@ func TestCommandsOfThisMachineRefuseAnotherCluster(t *testing.T) {
 }
 
 func TestLeaveWithDataRefusesForce(t *testing.T) {
+	parallel(t)
 	refuses(t, 2, []string{"leave", "--with-data", "--force", "--root", t.TempDir()}, "use one of them")
 }

@@ -38,6 +38,7 @@ func rootfs(t *testing.T) (name, digest string) {
 }
 
 func TestImages(t *testing.T) {
+	parallel(t)
 	start(t)
 	file, digest := rootfs(t)
 	if got := works(t, "create", "image", "root", "--file", file, "--digest", digest, "-f", "{{.name}} {{.state}} {{.format}} {{.digest}}"); got != "root active tar "+digest+"\n" {
@@ -70,6 +71,7 @@ func TestImages(t *testing.T) {
 }
 
 func TestInterruptedUploadResumes(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	file, digest := rootfs(t)
 	data, err := os.ReadFile(file)
@@ -90,6 +92,7 @@ func TestInterruptedUploadResumes(t *testing.T) {
 
 // The controller still works on an earlier request, which has sent everything.
 func TestUploadWaitsForTheCheck(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	file, digest := rootfs(t)
 	data, err := os.ReadFile(file)
@@ -99,7 +102,7 @@ func TestUploadWaitsForTheCheck(t *testing.T) {
 	require.NoError(t, err)
 	end, ending := io.Pipe()
 	go blue.UploadImage(t.Context(), "root", 0, io.MultiReader(bytes.NewReader(data), end))
-	for image := (api.Image{}); image.Uploaded < int64(len(data)); {
+	for image := (api.Image{}); image.Uploaded < int64(len(data)); time.Sleep(pollEvery) {
 		image, err = blue.Image(t.Context(), "root")
 		require.NoError(t, err)
 	}
@@ -110,6 +113,7 @@ func TestUploadWaitsForTheCheck(t *testing.T) {
 }
 
 func TestDigestsAsTheyArePrinted(t *testing.T) {
+	parallel(t)
 	start(t)
 	file, digest := rootfs(t)
 	data, err := os.ReadFile(file)

@@ -23,6 +23,7 @@ func reportIngress(a *apiservertest.API, name, problem string) {
 }
 
 func TestUpdateIngress(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewStill(t)
 	become(t, a)
 	reportIngress(a, "first", "nginx has port 80")
@@ -49,6 +50,7 @@ func TestUpdateIngress(t *testing.T) {
 }
 
 func TestRoutesAndDomains(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewStill(t)
 	become(t, a)
 	c := a.Client(a.Tenant(apiservertest.Blue))

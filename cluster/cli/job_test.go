@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func TestJobCommands(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	works(t, "create", "workload", file(t, "name: fails\nkind: container\nimage: busybox\ncommand: [exit, '42']\n"))
 	refuses(t, 2, strings.Fields("create job report --workload fails --schedule @often"), "@daily")
@@ -38,6 +38,7 @@ func TestJobCommands(t *testing.T) {
 }
 
 func TestVolumeOfAJob(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	works(t, strings.Fields("create volume backups --size 1MiB")...)
 	works(t, "create", "workload", file(t, "name: dump\nkind: container\nimage: busybox\ncommand: [exit, '0']\nvolumes: [{volume: backups, target: /b}]\n"))
@@ -53,6 +54,7 @@ type interrupter context.CancelFunc
 func (i interrupter) Write(data []byte) (int, error) { i(); return len(data), nil }
 
 func TestRunOneCommand(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	if s := ciao(t, "run", "--image", "busybox", "--env", "A=1", "--", "exit", "3"); s.code != 3 || s.err != "" || !strings.HasPrefix(s.out, "started\n") {
 		t.Errorf("a command that ends at once: %+v", s)
@@ -69,7 +71,7 @@ func TestRunOneCommand(t *testing.T) {
 
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	if code := cli.Run(ctx, "1", []string{"run", "--workload", "idle"}, terminal.Streams{Out: interrupter(interrupt), Err: io.Discard}); code != 130 {
+	if code := execute(ctx, t, []string{"run", "--workload", "idle"}, terminal.Streams{Out: interrupter(interrupt), Err: io.Discard}); code != 130 {
 		t.Errorf("Ctrl-C: exit code %d", code)
 	}
 	for noun, want := range map[string]string{"jobs": "", "instances": "web\n", "workloads": "idle\n"} {

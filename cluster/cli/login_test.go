@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -52,7 +51,7 @@ func TestLoginToTwoClusters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if code := cli.Run(t.Context(), "", []string{"login", "-", "--name", "two"}, terminal.Streams{In: bytes.NewReader(second), Out: io.Discard, Err: t.Output()}); code != 0 {
+	if code := execute(t.Context(), t, []string{"login", "-", "--name", "two"}, terminal.Streams{In: bytes.NewReader(second), Out: io.Discard, Err: t.Output()}); code != 0 {
 		t.Fatalf("login from standard input: exit code %d", code)
 	}
 	prints(t, "context list", "{{.name}} {{.current}} {{.user}} {{.tenant_name}}", "test false ann blue two true ann blue")

@@ -17,6 +17,7 @@ import (
 )
 
 func TestLogsOfRequests(t *testing.T) {
+	parallel(t)
 	a := apiservertest.New(t)
 	become(t, a)
 	a.Change(func(tx store.Tx) error {

@@ -11,6 +11,7 @@ const migrate = "../../examples/migrate/"
 // TestForeignFiles checks that a printed translation means the same as its original, and that each
 // file names its command.
 func TestForeignFiles(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	printed := map[string]string{}
 	for name, format := range map[string]string{"site.yaml": "Intel's ciao", "specs.json": "valsov/orchestrator"} {
@@ -37,6 +38,7 @@ func TestForeignFiles(t *testing.T) {
 
 // TestIntelWords types the commands of Intel's ciao that differ from ours.
 func TestIntelWords(t *testing.T) {
+	parallel(t)
 	start(t)
 	const id = "11111111-2222-4333-8444-555555555555"
 	const volume = "{{.Name}} {{.size_mib}}"
@@ -80,6 +82,7 @@ func TestIntelWords(t *testing.T) {
 }
 
 func TestTraceOfABatch(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	works(t, "create", "instance", "idle", "--instances", "2", "--label", "monday", "--wait")
 	// Nodes report traces a little later.

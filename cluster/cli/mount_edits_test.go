@@ -42,13 +42,14 @@ volumes: [{name: m-a, size_mib: 1}, {name: m-b, size_mib: 1}, {name: m-new, size
 workloads: [{name: m-%s, kind: container, image: db, volumes: [%s], tmpfs: [%s]}]
 services: [{name: m-%[1]s, workload: m-%[1]s}]
 `, service, strings.Join(volumes, ", "), strings.Join(tmpfs, ", "))
-	if err := os.WriteFile("manifest.yaml", []byte(manifest), 0o600); err != nil {
+	if err := os.WriteFile(inDirectory(t, "manifest.yaml"), []byte(manifest), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	rewrite(t, fmt.Sprintf("services: {%s: {image: db, volumes: [%s]}}\nvolumes: {a: {}, b: {}, new: {}}\n", service, strings.Join(long, ", ")))
 }
 
 func TestMountEditsGetOneVerdict(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -66,7 +67,7 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 	const before = "a:/data b/one:/part /own"
 	enterProject(t, "c", "")
 	writeBoth(t, "db", before)
-	says(t, 0, "apply -f manifest.yaml --wait")
+	says(t, 0, "apply --wait -f "+inDirectory(t, "manifest.yaml"))
 	says(t, 0, "compose up")
 
 	edits := []struct {
@@ -102,7 +103,7 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 		for _, e := range edits {
 			t.Logf("%s, deleted: %t", e.name, deleted)
 			writeBoth(t, cmp.Or(e.service, "db"), strings.Replace(before, e.old, e.new, 1))
-			for project, line := range map[string]string{"m": "apply -f manifest.yaml --prune --dry-run", "c": "compose up --remove-orphans --dry-run"} {
+			for project, line := range map[string]string{"m": "apply --prune --dry-run -f " + inDirectory(t, "manifest.yaml"), "c": "compose up --remove-orphans --dry-run"} {
 				if e.refusal == "" || e.running && deleted {
 					says(t, 0, line)
 					continue
@@ -115,7 +116,7 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 	check(false)
 
 	writeBoth(t, "pg", "/own")
-	says(t, 4, "apply -f manifest.yaml", `the data of service m-db`) // although that one stays
+	says(t, 4, "apply -f "+inDirectory(t, "manifest.yaml"), `the data of service m-db`) // although that one stays
 	says(t, 4, "compose up", `the data of service c-db`)
 	writeBoth(t, "db", before)
 	says(t, 0, "delete service m-db --wait")
@@ -123,7 +124,7 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 	check(true)
 
 	writeBoth(t, "db", "new:/data")
-	for _, line := range []string{"apply -f manifest.yaml --wait", "compose up"} {
+	for _, line := range []string{"apply --wait -f " + inDirectory(t, "manifest.yaml"), "compose up"} {
 		says(t, 0, line+" --force")
 		says(t, 0, line)
 	}
@@ -133,6 +134,7 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 }
 
 func TestForceDiscardsNothingUnannounced(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `services:
   db: {image: "simulated/volume:1", volumes: ["logs:/logs"]}

@@ -13,7 +13,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -37,6 +36,7 @@ func (o *liveOutput) String() string {
 
 // The test plays the control loop, so that the command sees each phase.
 func TestMove(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewStill(t)
 	become(t, a)
 	a.AddMovableVolumes("data", apiservertest.Blue, apiservertest.Green)
@@ -57,7 +57,7 @@ func TestMove(t *testing.T) {
 		go func() {
 			var out bytes.Buffer
 			args := strings.Fields("--tenant blue move --volume data --to node-2 " + flags)
-			code := cli.Run(ctx, "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: stderr})
+			code := execute(ctx, t, args, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: stderr})
 			ended <- said{out.String(), stderr.String(), code}
 		}()
 		return func() said { return <-ended }

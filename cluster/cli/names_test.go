@@ -11,9 +11,10 @@ import (
 )
 
 func TestTextHasNamesAndJSONHasIDs(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
-	t.Setenv(client.EnvAdminCert, "")
+	setenv(t, client.EnvAdminCert, "")
 	works(t, "create", "workload", file(t, "{name: busybox, kind: container, image: busybox}"))
 	works(t, "create", "instance", "busybox", "--name", "web", "--label", "owner="+apiservertest.Blue, "--wait")
 	web := decode[api.Instance](t, works(t, "show", "instance", "web", "-o", "json"))
@@ -33,7 +34,7 @@ func TestTextHasNamesAndJSONHasIDs(t *testing.T) {
 		}
 	}
 
-	t.Setenv(client.EnvAdminCert, a.Operator())
+	setenv(t, client.EnvAdminCert, a.Operator())
 	works(t, "create", "pool", "lab", "--address", "203.0.113.1", "--address", "203.0.113.2")
 	address := strings.TrimSpace(works(t, "create", "external-ip", "-f", "{{.address}}"))
 	refuses(t, 4, []string{"remove", "external-ip", "lab", address}, "tenant blue has")

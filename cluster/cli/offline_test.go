@@ -15,6 +15,7 @@ var verbs = map[string]string{
 }
 
 func TestHelpNeedsNothing(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	for _, args := range [][]string{nil, {"--help"}, {"help"}} {
 		if out := works(t, args...); !strings.Contains(out, "ciao login") || !strings.Contains(out, client.EnvController) {
@@ -39,6 +40,7 @@ func TestHelpNeedsNothing(t *testing.T) {
 }
 
 func TestCompletionScriptsNeedNothing(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		if out := works(t, "completion", shell); !strings.Contains(out, "ciao") {
@@ -51,6 +53,7 @@ func TestCompletionScriptsNeedNothing(t *testing.T) {
 }
 
 func TestCompletionKnowsLiveNames(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--instances", "2", "--name", "web")
 	works(t, "create", "instance", "busybox", "--name", "db")

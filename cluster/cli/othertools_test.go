@@ -7,6 +7,7 @@ import (
 
 // TestCommandsOfOtherTools checks the hints for users who type the commands of other tools.
 func TestCommandsOfOtherTools(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	for typed, want := range map[string]string{
 		"ps -a": "list instances", "images": "list images", "get pods": "list instances", "get nodes -o wide": "list nodes", "get pod web": "show instance web",

@@ -53,13 +53,14 @@ func proxied(t *testing.T, a *apiservertest.API, handle func(w http.ResponseWrit
 		server.Close()
 		transport.CloseIdleConnections()
 	})
-	t.Setenv(client.EnvController, server.URL)
-	t.Setenv(client.EnvTenant, "blue")
+	setenv(t, client.EnvController, server.URL)
+	setenv(t, client.EnvTenant, "blue")
 }
 
 // Of two who change the same thing at once, one is told so, and finds what the other has made of
 // it.
 func TestOvertaken(t *testing.T) {
+	parallel(t)
 	ignore := func(_ any, err error) error { return err }
 	recipe := func(name, image string) api.CreateWorkload {
 		return api.CreateWorkload{Name: name, Kind: cluster.KindContainer, Image: image}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web/webtest"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -127,7 +126,7 @@ func (c shellCommand) run(t *testing.T) {
 	if c.args[len(c.args)-1] == "status" {
 		want = 11 // the sample has a failed job
 	}
-	code := cli.Run(ctx, "test", c.args, streams)
+	code := execute(ctx, t, c.args, streams)
 	if slices.Contains(c.args, "connection") && strings.Contains(problems.String(), "the connection is refused") {
 		want = 1 // that is an answer, too
 	}

@@ -13,6 +13,7 @@ import (
 )
 
 func TestWrongUse(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	for _, test := range []struct {
 		args string
@@ -38,6 +39,7 @@ func TestWrongUse(t *testing.T) {
 }
 
 func TestWrongValues(t *testing.T) {
+	parallel(t)
 	start(t)
 	for _, test := range []struct {
 		args string
@@ -81,6 +83,7 @@ func TestWrongValues(t *testing.T) {
 }
 
 func TestMisspeltNames(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--name", "web")
 	for _, test := range []struct{ args, says string }{
@@ -106,6 +109,7 @@ func TestMisspeltNames(t *testing.T) {
 }
 
 func TestWorkloadFiles(t *testing.T) {
+	parallel(t)
 	start(t)
 	const head = "name: x\nkind: container\nimage: a\n"
 	const machine = "name: x\nkind: vm\nimage: a\ncloud_init: "
@@ -149,13 +153,14 @@ func TestWorkloadFiles(t *testing.T) {
 
 // TestOtherTenants checks that resources of other tenants are reported as not found.
 func TestOtherTenants(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	works(t, "create", "instance", "busybox", "--name", "web")
 	instance := strings.TrimSpace(works(t, "show", "instance", "web", "-f", "{{.id}}"))
 	workload := strings.TrimSpace(works(t, "show", "workload", "busybox", "-f", "{{.id}}"))
 	cnci := firstCNCI(t)
-	t.Setenv(client.EnvClientCert, a.Tenant(apiservertest.Green))
-	t.Setenv(client.EnvAdminCert, "")
+	setenv(t, client.EnvClientCert, a.Tenant(apiservertest.Green))
+	setenv(t, client.EnvAdminCert, "")
 	for _, args := range [][]string{
 		{"show", "instance", instance}, {"start", "instance", instance}, {"stop", "instance", instance}, {"restart", "instance", instance}, {"wait", "instance", instance},
 		{"delete", "instance", instance}, {"show", "instance", "web"}, {"show", "workload", workload}, {"delete", "workload", workload},
@@ -174,15 +179,16 @@ func TestOtherTenants(t *testing.T) {
 	} {
 		refuses(t, 5, strings.Fields(line), client.EnvAdminCert)
 	}
-	t.Setenv(client.EnvClientCert, a.Tenant(apiservertest.Green, apiservertest.Blue))
+	setenv(t, client.EnvClientCert, a.Tenant(apiservertest.Green, apiservertest.Blue))
 	refuses(t, 2, []string{"list", "instances"}, "2 tenants", client.EnvTenant)
-	t.Setenv(client.EnvTenant, "blue")
+	setenv(t, client.EnvTenant, "blue")
 	if got := works(t, "list", "instances", "-f", "{{.name}}"); got != "web\n" {
 		t.Errorf("as blue: %q", got)
 	}
 }
 
 func TestControllerAndIdentity(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	other, err := certs.NewAuthority("other", 0)
 	if err != nil {
@@ -199,7 +205,7 @@ func TestControllerAndIdentity(t *testing.T) {
 	short := certs.User("late", apiservertest.Blue)
 	short.Lifetime = time.Second
 	expired := a.User(short)
-	<-time.After(1500 * time.Millisecond) // nothing but time makes a certificate expire
+	<-time.After(short.Lifetime) // nothing but time makes a certificate expire
 	for _, test := range []struct {
 		name string
 		args []string

@@ -39,6 +39,7 @@ func usedQuota(t *testing.T, name string) string {
 }
 
 func TestUpdateInstance(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	works(t, "apply", "--wait", "-f", file(t, `
@@ -73,6 +74,7 @@ services: [{name: web, workload: db, update: {stable: 0s}}]`))
 }
 
 func TestUpdateVMAndItsVolume(t *testing.T) {
+	parallel(t)
 	require.Command(t, "qemu-img")
 	a := apiservertest.NewCluster(t)
 	become(t, a)
@@ -100,6 +102,7 @@ instances: [{name: vm, workload: vm}]`))
 }
 
 func TestApplyGrowsVolumes(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	manifest := func(data string, own int) string {
@@ -125,6 +128,7 @@ services: [{name: db, workload: db, update: {stable: 0s}}]`, data, own))
 }
 
 func TestComposeGrowsOnlyToAWrittenSize(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	const text = `{services: {db: {image: db, volumes: ["data:/data"]}}, volumes: {data: {x-ciao: {size_mib: 10, backup: false}}}}`
 	const volume = "{{.SizeMiB}},{{or .NoBackup false}}"

@@ -20,6 +20,7 @@ type list struct {
 }
 
 func TestListsAreItemsAndNext(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--instances", "2")
 	firstCNCI(t)
@@ -42,6 +43,7 @@ func TestListsAreItemsAndNext(t *testing.T) {
 }
 
 func TestFieldsOfInstances(t *testing.T) {
+	parallel(t)
 	start(t)
 	created := decode[list](t, works(t, "create", "instance", "busybox", "--name", "web", "--label", "tier=front", "-o", "json"))
 	if len(created.Items) != 1 {
@@ -78,6 +80,7 @@ func TestFieldsOfInstances(t *testing.T) {
 }
 
 func TestTablesAreForPeople(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--instances", "11", "--name", "web")
 	works(t, "create", "instance", "busybox", "--name", "db")
@@ -110,7 +113,7 @@ func TestTablesAreForPeople(t *testing.T) {
 	if strings.Contains(works(t, "list", "instances"), "TENANT") {
 		t.Error("a tenant's list says whose they are")
 	}
-	t.Setenv(client.EnvTenant, "blue") // which `singlevm env` sets
+	setenv(t, client.EnvTenant, "blue") // which `singlevm env` sets
 	if again := works(t, "list", "instances", "--admin", "-f", "{{.tenant}}"); !strings.Contains(again, apiservertest.Green) {
 		t.Errorf("with a tenant in the environment the operator's list is\n%s", again)
 	}
@@ -120,6 +123,7 @@ func TestTablesAreForPeople(t *testing.T) {
 }
 
 func TestEveryResourceInEveryFormat(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--name", "web")
 	cnci := firstCNCI(t)
@@ -140,6 +144,7 @@ func TestEveryResourceInEveryFormat(t *testing.T) {
 }
 
 func TestFilters(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	works(t, "create", "workload", file(t, strings.Replace(busybox, "name: busybox", "name: other", 1)))
 	works(t, "create", "instance", "busybox", "--instances", "2", "--name", "web", "--label", "tier=front", "--label", "color=red")

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -19,6 +18,7 @@ func expectWords(t *testing.T, want string, args ...string) {
 }
 
 func TestInstanceQueries(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "instance", "busybox", "--name", "web", "--instances", "11")
 	works(t, "create", "instance", "busybox", "--name", "db", "--label", "tier=back")
@@ -47,6 +47,7 @@ func TestInstanceQueries(t *testing.T) {
 }
 
 func TestEventAndHistoryFlags(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "update", "quota", "blue", "instances", "0")
 	refuses(t, 6, []string{"create", "instance", "busybox"})
@@ -68,7 +69,7 @@ func following(t *testing.T, flags ...string) (next func() string) {
 		defer close(ended)
 		defer writer.Close()
 		args := append([]string{"list", "events", "--follow", "-f", "{{.reason}} {{.message}}"}, flags...)
-		cli.Run(ctx, "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: writer, Err: writer})
+		execute(ctx, t, args, terminal.Streams{In: strings.NewReader(""), Out: writer, Err: writer})
 	}()
 	t.Cleanup(func() {
 		interrupt()
@@ -83,6 +84,7 @@ func following(t *testing.T, flags ...string) (next func() string) {
 }
 
 func TestFollowingSelectedEvents(t *testing.T) {
+	parallel(t)
 	start(t)
 	expect := func(next func() string, want string) {
 		t.Helper()

@@ -10,6 +10,7 @@ import (
 )
 
 func TestSecretCommands(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	const value = "hunter2-hunter2\x00\xff"

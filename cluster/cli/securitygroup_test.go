@@ -30,6 +30,7 @@ func mentions(t *testing.T, text string, parts ...string) {
 }
 
 func TestSecurityGroupCommands(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	dry := ciao(t, "apply", "--dry-run", "-f", file(t, guardedShop))
@@ -58,6 +59,7 @@ func TestSecurityGroupCommands(t *testing.T) {
 }
 
 func TestServiceChangesSecurityGroupsInPlace(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	manifest := func(group, image string) string {
@@ -93,6 +95,7 @@ services: [{name: web, workload: web, update: {stable: 0s}}]`))
 }
 
 func TestNoInstanceWithoutItsSecurityGroups(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	groups := file(t, "security_groups: [{name: db, inbound: none}]")

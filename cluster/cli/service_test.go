@@ -9,6 +9,7 @@ import (
 )
 
 func TestServiceCommands(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	manifest := func(keys, onFailure string) string {
 		return file(t, "workloads: [{name: web, kind: container, stop_grace: 0s, "+keys+"}]\n"+
@@ -51,6 +52,7 @@ func TestServiceCommands(t *testing.T) {
 }
 
 func TestRevisionsAndFailedUpdates(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	apply := func(keys string) []string {
 		return []string{"apply", "--wait", "-f", file(t, "workloads: [{name: web, kind: container, stop_grace: 0s, "+keys+"}]\n"+

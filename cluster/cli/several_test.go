@@ -10,6 +10,7 @@ import (
 
 // TestSeveralNames checks that commands that take a name also take several.
 func TestSeveralNames(t *testing.T) {
+	parallel(t)
 	start(t)
 	works(t, "create", "workload", file(t, "name: other\nkind: container\nimage: busybox\n"))
 	works(t, "create", "instance", "busybox", "--instances", "2", "--name", "web")
@@ -40,6 +41,7 @@ func TestSeveralNames(t *testing.T) {
 }
 
 func TestLogsOfSeveral(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	works(t, "create", "instance", "idle", "--name", "db", "--wait")
 	if got := works(t, "logs", "web", "db"); got != "web | started\ndb  | started\n" {
@@ -55,6 +57,7 @@ func TestLogsOfSeveral(t *testing.T) {
 // TestCommandsKeepTheirFlags checks that flags after the name of the instance go to the command in
 // it.
 func TestCommandsKeepTheirFlags(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	for _, args := range [][]string{
 		{"exec", "web", "warn", "--tenant", "x", "-i", "--", "y"}, {"exec", "web", "--", "warn", "--tenant", "x", "-i", "--", "y"}, {"exec", "web", "-i", "--", "warn", "--tenant", "x", "-i", "--", "y"},
@@ -66,6 +69,7 @@ func TestCommandsKeepTheirFlags(t *testing.T) {
 }
 
 func TestApplySeveralFiles(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	recipe := file(t, "workloads: [{name: web, kind: container, image: busybox}]\n")
 	front, back := file(t, "instances: [{name: front, workload: web}]\n"), file(t, "instances: [{name: back, workload: web}]\n")

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -20,11 +19,12 @@ import (
 func script(t *testing.T, text string, flags ...string) said {
 	t.Helper()
 	var out, problems bytes.Buffer
-	code := cli.Run(t.Context(), "1.2.3", append(flags, "shell"), terminal.Streams{In: strings.NewReader(text), Out: &out, Err: &problems})
+	code := execute(t.Context(), t, append(flags, "shell"), terminal.Streams{In: strings.NewReader(text), Out: &out, Err: &problems})
 	return said{out.String(), problems.String(), code}
 }
 
 func TestShellScripts(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	const name, who = "list -f '{{.name}}'", "whoami -f '{{.operator}}'\n"
 	for _, test := range []struct {
@@ -68,6 +68,7 @@ func TestShellScripts(t *testing.T) {
 
 // TestShellRunsValsovsSession uses the commands of valsov/orchestrator's client as a mere tenant.
 func TestShellRunsValsovsSession(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	specs := filepath.Join(t.TempDir(), "specs.json")
 	if err := os.WriteFile(specs, []byte(`[{"Name": "Front", "Image": "busybox", "Cpu": 0.25}]`), 0o600); err != nil {
@@ -80,7 +81,7 @@ func TestShellRunsValsovsSession(t *testing.T) {
 	if s := script(t, "list-nodes"); !strings.Contains(s.out, "MEMORY") {
 		t.Errorf("with an operator's certificate: %+v", s)
 	}
-	t.Setenv(client.EnvAdminCert, "")
+	setenv(t, client.EnvAdminCert, "")
 	started := script(t, start+" --wait")
 	id := strings.TrimSpace(works(t, "show", "instance", "front", "-f", "{{.id}}"))
 	if !strings.Contains(started.out, id) {

@@ -39,6 +39,7 @@ func TestSimulateEdge(t *testing.T) {
 }
 
 func TestSimulateRefuses(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	for _, test := range []struct{ args, says string }{
 		{"simulate --nodes -1", "nodes: -1 must be at least 1"},

@@ -21,6 +21,7 @@ services:
 `
 
 func TestSnapshotsAndRollbacks(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	show := func(noun, name, field string) string {
@@ -93,8 +94,8 @@ func TestSnapshotsAndRollbacks(t *testing.T) {
 	expect("late-data", "monday")
 
 	t.Run("another tenant", func(t *testing.T) {
-		t.Setenv(client.EnvClientCert, a.Tenant(apiservertest.Green))
-		t.Setenv(client.EnvAdminCert, "")
+		setenv(t, client.EnvClientCert, a.Tenant(apiservertest.Green))
+		setenv(t, client.EnvAdminCert, "")
 		works(t, "create", "volume", "data", "--size", "8MiB")
 		for _, command := range []string{"show snapshot", "delete snapshot", "create volume --from", "create instance --from", "rollback volume data --to"} {
 			refuses(t, 3, append(strings.Fields(command), snapshotID))

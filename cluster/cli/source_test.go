@@ -10,6 +10,7 @@ import (
 )
 
 func TestSource(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	var old atomic.Bool

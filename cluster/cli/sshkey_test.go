@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -27,10 +26,11 @@ func keyFile(t *testing.T, name, content string) string {
 }
 
 func TestSSHKeys(t *testing.T) {
+	parallel(t)
 	machine(t)
 	works(t, "create", "ssh-key", "laptop", "--file", keyFile(t, "id.pub", publicKey+" me@home\n"))
 	var out bytes.Buffer
-	code := cli.Run(t.Context(), "1.2.3", []string{"create", "ssh-key", "desk", "--stdin"}, terminal.Streams{In: strings.NewReader(anotherKey), Out: &out, Err: &out})
+	code := execute(t.Context(), t, []string{"create", "ssh-key", "desk", "--stdin"}, terminal.Streams{In: strings.NewReader(anotherKey), Out: &out, Err: &out})
 	if code != 0 || !strings.Contains(out.String(), "SHA256:") {
 		t.Errorf("from standard input: code %d, %s", code, out.String())
 	}
@@ -53,6 +53,7 @@ func TestSSHKeys(t *testing.T) {
 }
 
 func TestSSHKeysThatAreRefused(t *testing.T) {
+	parallel(t)
 	machine(t)
 	good := keyFile(t, "id.pub", publicKey)
 	works(t, "create", "ssh-key", "laptop", "--file", good)

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -23,6 +22,7 @@ import (
 
 // TestTapNeedsAScheduler checks the message on a machine without a scheduler.
 func TestTapNeedsAScheduler(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	directory := t.TempDir()
 	file := filepath.Join(directory, "cluster.yaml")
@@ -37,6 +37,7 @@ func TestTapNeedsAScheduler(t *testing.T) {
 
 // TestTap shows what a node sends through the scheduler, as text and as JSON, until Ctrl-C.
 func TestTap(t *testing.T) {
+	parallel(t)
 	nobody(t)
 	file, agent := scheduler(t)
 	id := agent.Identity().ID.String()
@@ -55,7 +56,7 @@ func TestTap(t *testing.T) {
 			ended := make(chan int, 1)
 			go func() {
 				args := append([]string{"ssntp", "tap", "--config", file}, test.args...)
-				ended <- cli.Run(ctx, "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: out, Err: &errs})
+				ended <- execute(ctx, t, args, terminal.Streams{In: strings.NewReader(""), Out: out, Err: &errs})
 				out.Close()
 			}()
 			lines := bufio.NewReader(shown)
@@ -108,7 +109,7 @@ func scheduler(t *testing.T) (file string, agent *ssntp.Client) {
 	t.Cleanup(func() { stop(); running.Wait() })
 	running.Go(func() {
 		var out bytes.Buffer
-		if code := cli.Run(ctx, "1.2.3", []string{"run", "scheduler", "--config", file}, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: &out}); code != 0 {
+		if code := execute(ctx, t, []string{"run", "scheduler", "--config", file}, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: &out}); code != 0 {
 			t.Errorf("the scheduler ends with %d: %s", code, out.String())
 		}
 	})

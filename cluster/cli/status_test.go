@@ -10,6 +10,7 @@ import (
 )
 
 func TestStatus(t *testing.T) {
+	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	if got := works(t, "status"); got != "Nothing needs attention.\n" {

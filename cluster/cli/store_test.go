@@ -47,6 +47,7 @@ func backUp(t *testing.T) string {
 }
 
 func TestBackupOfARunningController(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	works(t, "create", "instance", "busybox", "--instances", "3", "--name", "web")
 	name := backUp(t)
@@ -64,16 +65,16 @@ func TestBackupOfARunningController(t *testing.T) {
 	refuses(t, 4, []string{"store", "backup", name}, "choose a new file name")
 	refuses(t, 3, []string{"store", "backup", "/no/such/folder/b"}, "/no/such/folder")
 	refuses(t, 4, []string{"store", "settle"}, "has not been restored")
-	t.Setenv(client.EnvAdminCert, "")
+	setenv(t, client.EnvAdminCert, "")
 	refuses(t, 5, []string{"store", "settle"}, client.EnvAdminCert)
-	user := os.Getenv(client.EnvClientCert)
-	t.Setenv(client.EnvClientCert, "")
+	user := hostOf(t).Getenv(client.EnvClientCert)
+	setenv(t, client.EnvClientCert, "")
 	refuses(t, 2, []string{"store", "settle"}, "set "+client.EnvAdminCert+" to the file with an operator's certificate and key")
 	refuses(t, 2, []string{"list", "instances"}, "set "+client.EnvClientCert)
-	t.Setenv(client.EnvClientCert, user)
+	setenv(t, client.EnvClientCert, user)
 	refuses(t, 5, []string{"store", "backup", filepath.Join(t.TempDir(), "x")}, client.EnvAdminCert)
-	t.Setenv(client.EnvAdminCert, a.Operator())
-	t.Setenv(client.EnvController, "127.0.0.1:1")
+	setenv(t, client.EnvAdminCert, a.Operator())
+	setenv(t, client.EnvController, "127.0.0.1:1")
 	directory := t.TempDir()
 	refuses(t, 8, []string{"store", "backup", filepath.Join(directory, "x")}, "check that it is running")
 	if left, err := os.ReadDir(directory); err != nil || len(left) > 0 {
@@ -82,6 +83,7 @@ func TestBackupOfARunningController(t *testing.T) {
 }
 
 func TestRestoreForAStoppedController(t *testing.T) {
+	parallel(t)
 	start(t)
 	name := backUp(t)
 	file, directory := clusterFile(t, "test")
@@ -121,6 +123,7 @@ func TestRestoreForAStoppedController(t *testing.T) {
 }
 
 func TestBadBackupsAreRefused(t *testing.T) {
+	parallel(t)
 	start(t)
 	good, err := os.ReadFile(backUp(t))
 	if err != nil {

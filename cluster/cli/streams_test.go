@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -30,6 +29,7 @@ func startCluster(t *testing.T) {
 }
 
 func TestLogs(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	for _, test := range []struct {
 		args []string
@@ -58,6 +58,7 @@ func TestLogs(t *testing.T) {
 }
 
 func TestNodesByLabel(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	node := works(t, "show", "instance", "web", "-f", "{{.node}}")
 	for label, want := range map[string]string{"zone=a": node, "zone=b": "", "zone": ""} {
@@ -68,6 +69,7 @@ func TestNodesByLabel(t *testing.T) {
 }
 
 func TestTraceOfAnInstance(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	var way string
 	// its node reports it a little later
@@ -87,10 +89,11 @@ func TestTraceOfAnInstance(t *testing.T) {
 }
 
 func TestTop(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	works(t, "create", "instance", "idle", "--name", "big", "--wait")
 	// its node sees them a little later
-	for deadline := time.Now().Add(30 * time.Second); strings.Count(works(t, "top"), "\n") < 3; {
+	for deadline := time.Now().Add(30 * time.Second); strings.Count(works(t, "top"), "\n") < 3; time.Sleep(pollEvery) {
 		if time.Now().After(deadline) {
 			t.Fatal("two active instances are not sampled")
 		}
@@ -106,20 +109,21 @@ func TestTop(t *testing.T) {
 	if left := works(t, "top", "-f", "{{.name}}"); left != "web\n" {
 		t.Errorf("after a stop: %q", left)
 	}
-	t.Setenv(client.EnvTenant, "green")
-	t.Setenv(client.EnvClientCert, os.Getenv(client.EnvAdminCert))
+	setenv(t, client.EnvTenant, "green")
+	setenv(t, client.EnvClientCert, hostOf(t).Getenv(client.EnvAdminCert))
 	if other := works(t, "top", "-f", "{{.name}}"); other != "" {
 		t.Errorf("another tenant sees %q", other)
 	}
 }
 
 func TestExec(t *testing.T) {
+	parallel(t)
 	startCluster(t)
 	if s := ciao(t, "exec", "web", "--", "cat", "-n"); s.code != 0 || s.out != "" {
 		t.Errorf("cat without input: %+v", s)
 	}
 	var out bytes.Buffer
-	code := cli.Run(t.Context(), "1.2.3", []string{"exec", "-i", "web", "--", "cat"}, terminal.Streams{In: strings.NewReader("given"), Out: &out, Err: &out})
+	code := execute(t.Context(), t, []string{"exec", "-i", "web", "--", "cat"}, terminal.Streams{In: strings.NewReader("given"), Out: &out, Err: &out})
 	if code != 0 || out.String() != "given" {
 		t.Errorf("cat: code %d, %q", code, out.String())
 	}
@@ -148,7 +152,7 @@ func TestExecAtATerminal(t *testing.T) {
 	defer leave()
 	ended := make(chan int, 1)
 	go func() {
-		ended <- cli.Run(ctx, "1.2.3", []string{"exec", "-it", "web", "--", "size"}, terminal.Streams{In: program, Out: program, Err: &errs})
+		ended <- execute(ctx, t, []string{"exec", "-it", "web", "--", "size"}, terminal.Streams{In: program, Out: program, Err: &errs})
 	}()
 	lines := bufio.NewScanner(person)
 	for size := ""; size != "80x24"; size = lines.Text() {
@@ -198,13 +202,14 @@ func machine(t *testing.T) {
 // TestConsole checks that without a terminal the input is passed on, and that the command ends with
 // the virtual machine.
 func TestConsole(t *testing.T) {
+	parallel(t)
 	machine(t)
 	given, typing := io.Pipe()
 	printed, out := io.Pipe()
 	var errs bytes.Buffer
 	ended := make(chan int, 1)
 	go func() {
-		ended <- cli.Run(t.Context(), "1.2.3", []string{"console", "vm"}, terminal.Streams{In: given, Out: out, Err: &errs})
+		ended <- execute(t.Context(), t, []string{"console", "vm"}, terminal.Streams{In: given, Out: out, Err: &errs})
 		out.Close()
 	}()
 	back := make([]byte, len("typed\x1d\n"))
@@ -226,13 +231,14 @@ func TestConsole(t *testing.T) {
 // TestConsoleAtATerminal checks that the announced key ends the command, and that the terminal is
 // restored.
 func TestConsoleAtATerminal(t *testing.T) {
+	parallel(t)
 	machine(t)
 	person, program := pseudoTerminal(t)
 	before := settings(t, program)
 	var errs bytes.Buffer
 	ended := make(chan int, 1)
 	go func() {
-		ended <- cli.Run(t.Context(), "1.2.3", []string{"console", "vm"}, terminal.Streams{In: program, Out: program, Err: &errs})
+		ended <- execute(t.Context(), t, []string{"console", "vm"}, terminal.Streams{In: program, Out: program, Err: &errs})
 	}()
 	for settings(t, program) == before {
 		time.Sleep(time.Millisecond) // until the keys are passed on

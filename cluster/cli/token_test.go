@@ -12,6 +12,7 @@ import (
 )
 
 func TestTokens(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	text := strings.TrimSpace(works(t, "create", "token", "--valid-for", "1h", "-f", "{{.token}}"))
 	token, err := cluster.ParseJoinToken(text)
@@ -33,7 +34,7 @@ func TestTokens(t *testing.T) {
 	refuses(t, 2, []string{"create", "token", "--valid-for", "1s"}, "valid_for", "must be from 1m0s")
 	works(t, "delete", "token", text)
 	refuses(t, 3, []string{"delete", "token", text}, "ciao list tokens")
-	t.Setenv(client.EnvAdminCert, a.Tenant(apiservertest.Blue))
+	setenv(t, client.EnvAdminCert, a.Tenant(apiservertest.Blue))
 	refuses(t, 5, []string{"create", "token"}, client.EnvAdminCert)
 }
 
@@ -68,6 +69,7 @@ func TestCreateCertificate(t *testing.T) {
 
 // TestBackupWithKeys: what a lost machine had of the authority comes back with the store.
 func TestBackupWithKeys(t *testing.T) {
+	parallel(t)
 	a := start(t)
 	machine := func(name string) (file, pki string) {
 		directory := t.TempDir()

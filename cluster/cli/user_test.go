@@ -10,8 +10,9 @@ import (
 )
 
 func TestUserCommands(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
-	t.Setenv(client.EnvTenant, "blue")
+	setenv(t, client.EnvTenant, "blue")
 	s := ciao(t, "create", "user", "ann", "--role", "viewer")
 	if t.Log(s); !strings.Contains(s.out, "WEB-URL/invitation/ciao_invitation_") || !strings.Contains(s.err, "web.url") {
 		t.Errorf("without web.url: %+v", s)
@@ -32,6 +33,7 @@ func TestUserCommands(t *testing.T) {
 }
 
 func TestSecondFactorCommands(t *testing.T) {
+	parallel(t)
 	a := apiservertest.New(t)
 	become(t, a)
 	a.AddUserWithFactor("ann", apiservertest.Blue)
@@ -47,6 +49,7 @@ func TestSecondFactorCommands(t *testing.T) {
 }
 
 func TestOperatorsCertificateIsTakenForAnotherTenant(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
 	prints(t, "create user ann --tenant green", "{{.name}}", "ann@green")
 	prints(t, "update user ann@green --role viewer", "{{.name}}", "ann@green")
@@ -58,13 +61,14 @@ func TestOperatorsCertificateIsTakenForAnotherTenant(t *testing.T) {
 	works(t, "create", "user", "bob", "--admin")
 	refuses(t, 3, []string{"delete", "user", "ann@green", "bob"}) // bob is short for bob@blue
 	works(t, "delete", "user", "ann@green")
-	t.Setenv(client.EnvAdminCert, "")
+	setenv(t, client.EnvAdminCert, "")
 	if s := ciao(t, "list", "users", "--tenant", "green"); !strings.Contains(s.err, "not found") || strings.Contains(s.err, "--admin") {
 		t.Errorf("without an operator's certificate: %+v", s)
 	}
 }
 
 func TestAPIKeyReplacesTheCertificates(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
 	key := works(t, "create", "api-key", "ci", "--role", "viewer", "--valid-for", "30d")
 	if !regexp.MustCompile(`^ciao_key_\w+\n$`).MatchString(key) {
@@ -73,19 +77,19 @@ func TestAPIKeyReplacesTheCertificates(t *testing.T) {
 	refuses(t, 2, []string{"create", "api-key", "other", "--valid-for", "0s"}, "--valid-for")
 	t.Log(works(t, "list", "api-keys"), works(t, "show", "api-key", "ci"))
 
-	t.Setenv(client.EnvAPIKey, key)
+	setenv(t, client.EnvAPIKey, key)
 	t.Log(works(t, "whoami"))
 	prints(t, "whoami --admin", "{{.name}}:{{.by}}", "api-key/ci:api-key")
 	refuses(t, 5, []string{"exec", "web", "true"}, "yours is viewer") // a WebSocket
-	t.Setenv(client.EnvAPIKey, "")
+	setenv(t, client.EnvAPIKey, "")
 	works(t, "delete", "api-key", "ci")
 
-	t.Setenv(client.EnvAPIKey, key)
+	setenv(t, client.EnvAPIKey, key)
 	refuses(t, 5, []string{"list", "instances"}, "was deleted")
 	nobody(t)
-	t.Setenv(client.EnvAPIKey, key)
+	setenv(t, client.EnvAPIKey, key)
 	refuses(t, 2, []string{"list", "instances"}, client.EnvController)
-	t.Setenv(client.EnvAPIKey, "two\nlines")
+	setenv(t, client.EnvAPIKey, "two\nlines")
 	refuses(t, 2, []string{"list", "instances"}, "create api-key")
 }
 

@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func TestWebOpensAsTheRightCaller(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
 	for flags, want := range map[string]struct{ caller, path string }{
 		"":               {"root", "/"},
@@ -27,7 +27,7 @@ func TestWebOpensAsTheRightCaller(t *testing.T) {
 		var errs strings.Builder
 		code := make(chan int)
 		go func() {
-			ended := cli.Run(ctx, "1", strings.Fields("web --no-browser --port 0 "+flags), terminal.Streams{In: strings.NewReader(""), Out: written, Err: &errs})
+			ended := execute(ctx, t, strings.Fields("web --no-browser --port 0 "+flags), terminal.Streams{In: strings.NewReader(""), Out: written, Err: &errs})
 			written.Close()
 			code <- ended
 		}()
@@ -48,6 +48,7 @@ func TestWebOpensAsTheRightCaller(t *testing.T) {
 }
 
 func TestWebFailsBeforeItPrintsALink(t *testing.T) {
+	parallel(t)
 	become(t, apiservertest.New(t))
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
