@@ -61,7 +61,7 @@ func parseCluster(name string, data []byte, optional ...string) (Cluster, error)
 		_, written := places[problem.Path]
 		return !written && slices.Contains(optional, problem.Path)
 	})
-	c.refuseEmptyFilters(places, &problems)
+	c.Web.OIDC.closeEmptyFilter(places)
 	if err := problems.Err(); err != nil {
 		return Cluster{}, locate(name, places, err)
 	}

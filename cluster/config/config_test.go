@@ -234,18 +234,15 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestEmptyFiltersAreRefused(t *testing.T) {
-	for text, empty := range map[string]string{
-		"launcher: {kinds: VALUE}":                   "[]",
-		"web: {oidc: {new_users: VALUE}}":            "{}",
-		"web: {oidc: {new_users: {domains: VALUE}}}": "[]",
-		"web: {oidc: {new_users: {claims: VALUE}}}":  "{}",
+func TestEmptyNewUsersAdmitsNobody(t *testing.T) {
+	const web = "web: {url: 'https://a.org', oidc: {issuer: 'https://id.a.org', client_id: ciao, "
+	for text, closed := range map[string]bool{
+		"new_users: ": true, "new_users: {}": true, "new_users: {domains: }": true, "new_users: {domains: [], claims: {}}": true,
+		"": false, "new_users: {domains: [], claims: {groups: [a]}}": false,
 	} {
-		for _, value := range []string{"", empty} {
-			text := strings.Replace(text, "VALUE", value, 1)
-			if _, err := Parse("f", []byte(minimal+text)); err == nil || !strings.Contains(err.Error(), "or remove the key") {
-				t.Errorf("%s: %v", text, err)
-			}
+		c, err := Parse("f", []byte(minimal+web+text+"}}"))
+		if domains := c.Web.OIDC.NewUsers.Domains; err != nil || (len(domains) > 0) != closed {
+			t.Errorf("%q: the domains are %v, %v", text, domains, err)
 		}
 	}
 }

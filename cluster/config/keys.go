@@ -97,7 +97,7 @@ type Launcher struct {
 	// that workloads may require of the node, such as zone: a
 	Labels map[string]string `yaml:"labels,omitempty"`
 	// kinds of tenants' instances that the node runs; default all that it can
-	Kinds  []string `yaml:"kinds,omitempty" null:"refused" want:"a list such as [container, vm]"`
+	Kinds  []string `yaml:"kinds,omitempty"`
 	Docker string   `yaml:"docker"` // address of the Docker Engine
 	// path of its network namespace, if that is not the launcher's
 	DockerNetns string    `yaml:"docker_netns,omitempty"`

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
-	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
 func (c *Cluster) validate() cluster.Problems {
@@ -164,16 +163,3 @@ func validHostPort(value string) bool {
 
 // outside reports whether a number is out of a range. NaN, which YAML can express, always is.
 func outside(value, low, high float64) bool { return !(value >= low && value <= high) }
-
-// refuseEmptyFilters refuses the keys that are written but empty, and so would admit everything.
-func (c Cluster) refuseEmptyFilters(places yamlfile.Places, problems *cluster.Problems) {
-	check := func(key string, empty bool) {
-		_, written := places[key]
-		problems.AddIf(written && empty, key, "is empty; list what is allowed, or remove the key to allow all")
-	}
-	users := c.Web.OIDC.NewUsers
-	check("launcher.kinds", len(c.Launcher.Kinds) == 0)
-	check("web.oidc.new_users", users.Domains == nil && users.Claims == nil)
-	check("web.oidc.new_users.domains", len(users.Domains) == 0)
-	check("web.oidc.new_users.claims", len(users.Claims) == 0)
-}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
 // WebPort is the usual port of `ciao run web`.
@@ -44,15 +45,23 @@ type OIDC struct {
 	Label            string     `yaml:"label"`              // the provider's name on the button
 	Scopes           []string   `yaml:"scopes,omitempty"`   // after loading, they include openid
 	CA               string     `yaml:"ca"`                 // file with the issuer's CA; default the system's
-	NewUsers         OIDCFilter `yaml:"new_users,omitempty" null:"refused" want:"a mapping with domains or claims"`
+	NewUsers         OIDCFilter `yaml:"new_users,omitempty" null:"written"`
 }
 
 // OIDCFilter limits who may log in before having had a role. Every condition that is set must hold.
 type OIDCFilter struct {
 	// of the verified e-mail address
-	Domains []string `yaml:"domains,omitempty" null:"refused" want:"a list such as [example.com]"`
+	Domains []string `yaml:"domains,omitempty"`
 	// accepted values, by the claim's name
-	Claims map[string][]string `yaml:"claims,omitempty" null:"refused" want:"a mapping such as {groups: [developers]}"`
+	Claims map[string][]string `yaml:"claims,omitempty"`
+}
+
+// closeEmptyFilter makes a new_users without any condition admit nobody, by requiring a domain that
+// cannot exist. Refusing the file instead would keep the daemons from starting.
+func (o *OIDC) closeEmptyFilter(places yamlfile.Places) {
+	if _, written := places["web.oidc.new_users"]; written && o.Issuer != "" && len(o.NewUsers.Domains)+len(o.NewUsers.Claims) == 0 {
+		o.NewUsers.Domains = []string{"new-users-is-empty.invalid"}
+	}
 }
 
 // LoadWeb reads the cluster file for `ciao run web`, which needs neither scheduler nor underlay.

@@ -32,6 +32,7 @@ type decoder struct {
 //	want:"a number from 1 to 65535"   what a wrong value is answered with
 //	null:"text"                       null is text here, and not a key that was left out
 //	null:"refused"                    null and "" are errors, because an absent key allows more
+//	null:"written"                    a key with null has a place, unlike one that was left out
 //	like:"{port: 80}"                 an item of the list, for those who write something else
 //	single:"true"                     one item of the list may be written without the list
 //	scalar:"true"                     a scalar in place of the whole struct sets this field
@@ -212,6 +213,9 @@ func (d *decoder) fields(n *yaml.Node, path string, into reflect.Value) {
 		case e.value.Kind == yaml.ScalarNode && field.Tag.Get("null") == "refused" && isNull(e.value.Value, field):
 			d.add(placeOf(e.node), join(path, e.key), "has no value; write %s, or remove the key to have no restriction", field.Tag.Get("want"))
 		case e.value.Kind == yaml.ScalarNode && e.value.Style == 0 && isNull(e.value.Value, field):
+			if field.Tag.Get("null") == "written" {
+				d.places[join(path, e.key)] = placeOf(e.node)
+			}
 		default:
 			d.value(e.value, e.at, join(path, e.key), into.FieldByIndex(field.Index), hints{field.Tag.Get("want"), field.Tag.Get("like"), field.Tag.Get("single") != ""})
 		}
