@@ -29,18 +29,17 @@ type execDetached struct {
 
 func (s *Server) registerContainers(to audiences) {
 	const tag = "instances"
-	containers := controller.Containers{Controller: s.config.Controller}
 	handleEmpty(s, to.tenants, action("signal-instance", "/instances/{ref}/signal", "Send a signal to the main process of a container", tag),
 		func(ctx context.Context, in *signalInstance) error {
-			return containers.Signal(ctx, scopeOf(ctx), in.Ref, in.Body.Signal)
+			return s.config.Controller.Signal(ctx, scopeOf(ctx), in.Ref, in.Body.Signal)
 		})
 	handleEmpty(s, to.tenants, action("exec-detached", "/instances/{ref}/commands", "Start a command in a container, and do not wait for it", tag),
 		func(ctx context.Context, in *execDetached) error {
 			request := controller.ExecRequest{Command: in.Body.Command, User: in.Body.User, Directory: in.Body.Directory, Environment: in.Body.Environment}
-			return containers.ExecDetached(ctx, scopeOf(ctx), in.Ref, request)
+			return s.config.Controller.ExecDetached(ctx, scopeOf(ctx), in.Ref, request)
 		})
 }
 
 func (s *Server) stopInstance(ctx context.Context, in *stopInstance) (cluster.Instance, error) {
-	return controller.Containers{Controller: s.config.Controller}.StopWithin(ctx, scopeOf(ctx), in.Ref, in.Grace, in.match()...)
+	return s.config.Controller.StopWithin(ctx, scopeOf(ctx), in.Ref, in.Grace, in.match()...)
 }

@@ -51,7 +51,7 @@ func (s *Server) promoteNodes(ctx context.Context, in *struct{ Body api.Promote 
 
 // nameControllers sets api.ControllersHeader, unless the controller is alone.
 func (s *Server) nameControllers(header http.Header) {
-	if all := members.Addresses(s.config.Controller.Snapshot()); len(all) > 0 {
+	if all := members.Addresses(s.config.Controller.View()); len(all) > 0 {
 		header.Set(api.ControllersHeader, strings.Join(each(all, func(a cluster.ControllerAddresses) string { return a.API }), ","))
 	}
 }

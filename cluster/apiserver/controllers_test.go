@@ -39,7 +39,7 @@ func TestPromotionIsAuditedWithoutItsSecrets(t *testing.T) {
 	if promoted := sure(operator.Promote(ctx, "second", "third"))(t); len(promoted) != 2 || len(sure(operator.Controllers(ctx))(t)) != 3 {
 		t.Fatalf("promoted: %+v", promoted)
 	}
-	task := sure(state.Controllers.Get(a.Controller.Snapshot(), apiservertest.Machines[1]))(t).Task
+	task := sure(state.Controllers.Get(a.Controller.View(), apiservertest.Machines[1]))(t).Task
 	progress := string(sure(json.Marshal(api.TaskProgress{ID: task.ID, Addresses: a.AddressesOf(1)}))(t))
 	second, third := launcherOf(t, a, 1), launcherOf(t, a, 2)
 	if _, text := second.send("POST", api.TaskPath, progress); !strings.Contains(text, `"wait"`) {

@@ -87,7 +87,7 @@ func deletionOf(d cluster.Deletion) api.Deletion {
 }
 
 func (s *Server) volumeOutlook(v cluster.Volume) deletion.Outlook {
-	outlook := deletion.OfVolume(controller.View(s.config.Controller), s.config.Controller.Site(), v)
+	outlook := deletion.OfVolume(s.config.Controller.View(), s.config.Controller.Site(), v)
 	if v.Shared() {
 		return outlook
 	}
@@ -95,7 +95,7 @@ func (s *Server) volumeOutlook(v cluster.Volume) deletion.Outlook {
 }
 
 func (s *Server) instanceOutlook(i cluster.Instance) deletion.Outlook {
-	return s.onNode(i.Node, deletion.OfInstance(controller.View(s.config.Controller), s.config.Controller.Site(), i))
+	return s.onNode(i.Node, deletion.OfInstance(s.config.Controller.View(), s.config.Controller.Site(), i))
 }
 
 func (s *Server) onNode(node string, outlook deletion.Outlook) deletion.Outlook {
@@ -138,7 +138,7 @@ func tellUndo(ctx context.Context, outlook deletion.Outlook, undo api.Undo) {
 }
 
 func (s *Server) tellUndoInstances(ctx context.Context, deleted ...cluster.Instance) {
-	view := controller.View(s.config.Controller)
+	view := s.config.Controller.View()
 	for _, i := range deleted {
 		undo := api.Undo{Type: "instance", Name: i.Name, How: api.UndoPlain}
 		outlook := s.instanceOutlook(i)
@@ -172,7 +172,7 @@ func tellPurged(ctx context.Context, noun string, count int, err error) error {
 
 // countDeletions counts the deletions of a tenant or on a node.
 func (s *Server) countDeletions(index, id string) (count int) {
-	for d := range state.Deletions.By(controller.View(s.config.Controller), index, id) {
+	for d := range state.Deletions.By(s.config.Controller.View(), index, id) {
 		if !d.Purging {
 			count++
 		}

@@ -47,7 +47,7 @@ func (s *Server) listEvents(ctx context.Context, in *listEvents) (api.List[api.E
 			return api.List[api.Event]{}, err
 		}
 		filter.Service, filter.Members = row.ID, map[string]bool{}
-		for i := range state.Instances.By(controller.View(s.config.Controller), state.ByService, row.ID) {
+		for i := range state.Instances.By(s.config.Controller.View(), state.ByService, row.ID) {
 			filter.Members[i.ID] = true
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/history"
 )
 
@@ -54,7 +53,7 @@ func (s *Server) registerHistory(to audiences) {
 		})
 	handle(s, to.tenants, operation("get-service-history", http.MethodGet, "/services/{ref}/history", "Show the usage of a service's instances over time", tag),
 		func(ctx context.Context, in *namedHistory) (api.History, error) {
-			samples, err := controller.ServiceHistory(ctx, cases, scopeOf(ctx), in.Ref, in.period())
+			samples, err := cases.ServiceHistory(ctx, scopeOf(ctx), in.Ref, in.period())
 			return historyOf(in.period(), samples), err
 		})
 	handle(s, to.operators, operation("get-node-history", http.MethodGet, "/nodes/{ref}/history", "Show the usage of a node's instances over time (operator)", tag),

@@ -32,7 +32,7 @@ func (s *Server) ingress() route.Manager {
 
 // readIngress runs a query on the current state of the ingress.
 func (s *Server) readIngress(ctx context.Context, query func(store.Reader, *route.Observer)) error {
-	return controller.Read(ctx, s.config.Controller, func(r store.Reader) { query(r, route.Observe(r, s.config.Secrets, time.Now())) })
+	return s.config.Controller.Read(ctx, func(r store.Reader) { query(r, route.Observe(r, s.config.Secrets, time.Now())) })
 }
 
 func (s *Server) getIngress(ctx context.Context, _ *struct{}) (shown api.Ingress, err error) {
@@ -94,7 +94,7 @@ func (s *Server) createDomain(ctx context.Context, in *creation[api.CreateDomain
 
 func (s *Server) listDomains(ctx context.Context, in *pageOfTenant) (api.List[api.Domain], error) {
 	found, next, err := controller.Of(s.config.Controller, state.Domains).List(ctx, scopeOf(ctx), controller.Page(in.Page))
-	routes := route.Dependents(s.config.Controller.Snapshot(), scopeOf(ctx))
+	routes := route.Dependents(s.config.Controller.View(), scopeOf(ctx))
 	return api.List[api.Domain]{Items: each(found, func(d cluster.Domain) api.Domain { return domainWith(d, routes) }), Next: next}, err
 }
 
@@ -110,7 +110,7 @@ func (s *Server) domainOf(d cluster.Domain) api.Domain {
 	if d.ID == "" { // it was not found
 		return api.Domain{}
 	}
-	return domainWith(d, route.Dependents(s.config.Controller.Snapshot(), d.Tenant))
+	return domainWith(d, route.Dependents(s.config.Controller.View(), d.Tenant))
 }
 
 func domainWith(d cluster.Domain, routes map[string]int) api.Domain {

@@ -137,7 +137,7 @@ func (s *Server) summary(ctx context.Context, _ *struct{ ForTenant }) (api.Summa
 
 func (s *Server) deleteInstance(ctx context.Context, in *removal) (cluster.Instance, error) {
 	in.note(ctx)
-	i, err := controller.DeleteInstance(ctx, s.config.Controller, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
+	i, err := s.config.Controller.DeleteInstance(ctx, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
 	if err == nil {
 		s.tellUndoInstances(ctx, i)
 	}

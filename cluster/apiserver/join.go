@@ -72,7 +72,7 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 // because any of them may become active, but only the API address of this controller.
 func (s *Server) sharedSettings() api.SharedSettings {
 	settings := s.config.Settings
-	if all := members.Addresses(s.config.Controller.Snapshot()); len(all) > 0 {
+	if all := members.Addresses(s.config.Controller.View()); len(all) > 0 {
 		settings.Scheduler.Addresses = each(all, func(a cluster.ControllerAddresses) string { return a.Scheduler })
 	}
 	return settings

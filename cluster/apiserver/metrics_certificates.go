@@ -10,7 +10,7 @@ import (
 
 // reportHostCertificates reports the certificates that the cluster has ordered for its routes.
 func (s *Server) reportHostCertificates(r metrics.Report) {
-	now, left := acme.HealthOf(s.config.Controller.Snapshot()), math.Inf(1)
+	now, left := acme.HealthOf(s.config.Controller.View()), math.Inf(1)
 	if now.Certificates > 0 {
 		left = time.Until(now.FirstExpiry).Seconds()
 	}

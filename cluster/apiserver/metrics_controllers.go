@@ -21,7 +21,7 @@ func (s *Server) reportControllers(r metrics.Report) {
 		return
 	}
 	var voters, running, down, full int
-	for c := range state.Controllers.All(s.config.Controller.Snapshot()) {
+	for c := range state.Controllers.All(s.config.Controller.View()) {
 		if c.Role != cluster.ControllerVoter && c.Role != cluster.ControllerLearner {
 			continue
 		}

@@ -18,14 +18,14 @@ func (s *Server) registerMoves(to audiences) {
 	handle(s, to.tenants, operation("create-move", http.MethodPost, "/moves", "Move an instance, a volume or a snapshot to another node (operator)", tag), s.createMove)
 	handle(s, to.tenants, action("cancel-move", "/moves/{ref}/cancel", "Cancel a move that is not committed (operator)", tag),
 		func(ctx context.Context, in *ofTenant) (api.Move, error) {
-			cancelled, err := controller.CancelMove(ctx, s.config.Controller, scopeOf(ctx), in.Ref)
+			cancelled, err := s.config.Controller.CancelMove(ctx, scopeOf(ctx), in.Ref)
 			return s.moveOf(cancelled), err
 		})
 }
 
 func (s *Server) createMove(ctx context.Context, in *creation[api.NewMove]) (api.Move, error) {
 	callOf(ctx).noteFlag("--restart", in.Body.Restart)
-	begun, err := controller.BeginMove(ctx, s.config.Controller, scopeOf(ctx), move.Request{
+	begun, err := s.config.Controller.BeginMove(ctx, scopeOf(ctx), move.Request{
 		Instance: in.Body.Instance,
 		Volume:   in.Body.Volume,
 		Snapshot: in.Body.Snapshot,

@@ -26,14 +26,13 @@ type readImageDigests struct {
 }
 
 func (s *Server) registerOneOffs(to audiences) {
-	oneOffs := controller.OneOffs{Controller: s.config.Controller}
 	attach := socket("attach-instance", "/instances/{ref}/attach", "Attach to a one-off container and start it, over a WebSocket",
 		"Call it when the step of the instance's progress is attach. The stream ends with the output; the job's run has the exit code. ")
 	register(s, to.tenants, attach, func(ctx context.Context, in *attachInstance) (*huma.StreamResponse, error) {
 		if err := wantsSocket(in.Upgrade, "a client attaches", "compose run"); err != nil {
 			return nil, err
 		}
-		node, err := oneOffs.Attach(ctx, scopeOf(ctx), in.Ref, cluster.TerminalSize{Width: in.Width, Height: in.Height})
+		node, err := s.config.Controller.AttachOneOff(ctx, scopeOf(ctx), in.Ref, cluster.TerminalSize{Width: in.Width, Height: in.Height})
 		if err != nil {
 			return nil, err
 		}
@@ -41,7 +40,7 @@ func (s *Server) registerOneOffs(to audiences) {
 	})
 	handle(s, to.tenants, operation("get-image-digests", http.MethodGet, "/instances/{ref}/image", "Identify the image of a container", "instances"),
 		func(ctx context.Context, in *readImageDigests) (api.ImageDigests, error) {
-			digests, err := oneOffs.ImageDigests(ctx, scopeOf(ctx), in.Ref)
+			digests, err := s.config.Controller.ImageDigests(ctx, scopeOf(ctx), in.Ref)
 			return api.ImageDigests{Digests: append([]string{}, digests...)}, err
 		})
 }

@@ -27,6 +27,6 @@ func (s *Server) listRequests(ctx context.Context, in *listRequests) (api.Reques
 	if err != nil {
 		return api.Requests{}, err
 	}
-	records, missing := route.Requests(ctx, c.Snapshot(), controller.NodeRequests{Controller: c}.Requests, row, in.Lines)
+	records, missing := route.Requests(ctx, c.View(), c.RequestLog, row, in.Lines)
 	return api.Requests{Items: list(records), Missing: missing}, nil
 }

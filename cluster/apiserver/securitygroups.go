@@ -83,7 +83,7 @@ func (s *Server) changingMember(change memberChange) func(context.Context, *ofMe
 		if err != nil {
 			return api.Instance{}, err
 		}
-		if err := controller.UnfoldInstance(ctx, s.config.Controller, g.Tenant, in.Instance); err != nil {
+		if err := s.config.Controller.UnfoldInstance(ctx, g.Tenant, in.Instance); err != nil {
 			return api.Instance{}, err
 		}
 		var changed cluster.Instance
@@ -101,7 +101,7 @@ func (s *Server) changingMember(change memberChange) func(context.Context, *ofMe
 func (s *Server) explainConnection(ctx context.Context, in *ofConnection) (api.ConnectionExplanation, error) {
 	var answers []securitygroup.Answer
 	var refusal error
-	err := controller.Read(ctx, s.config.Controller, func(r store.Reader) {
+	err := s.config.Controller.Read(ctx, func(r store.Reader) {
 		answers, refusal = securitygroup.Explain(r, scopeOf(ctx), securitygroup.Question{From: in.From, To: in.To, Protocol: cluster.Protocol(in.Protocol), Port: in.Port})
 	})
 	return api.ConnectionExplanation{
@@ -147,7 +147,7 @@ func (s *Server) securityGroupOf(g cluster.SecurityGroup) api.SecurityGroup {
 		Name:             g.Name,
 		Tenant:           g.Tenant,
 		PutSecurityGroup: api.PutSecurityGroup{Project: g.Project, Inbound: g.Inbound, Outbound: g.Outbound},
-		Members:          securitygroup.CountMembers(controller.View(s.config.Controller), g),
+		Members:          securitygroup.CountMembers(s.config.Controller.View(), g),
 		Created:          g.Created,
 		Changed:          g.Changed,
 	}
@@ -155,6 +155,6 @@ func (s *Server) securityGroupOf(g cluster.SecurityGroup) api.SecurityGroup {
 
 func (s *Server) withMemberNames(g cluster.SecurityGroup) api.SecurityGroup {
 	shown := s.securityGroupOf(g)
-	shown.MemberNames = securitygroup.MemberNames(controller.View(s.config.Controller), g, maxMemberNames)
+	shown.MemberNames = securitygroup.MemberNames(s.config.Controller.View(), g, maxMemberNames)
 	return shown
 }

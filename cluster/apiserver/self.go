@@ -25,7 +25,7 @@ func (s *Server) showSelf(w http.ResponseWriter, r *http.Request, node string) {
 }
 
 func (s *Server) selfOf(node cluster.Node, data []string) api.Self {
-	return api.Self{Node: s.nodeOf(node), LocalData: data, Membership: members.Membership(s.config.Controller.Snapshot(), node.ID)}
+	return api.Self{Node: s.nodeOf(node), LocalData: data, Membership: members.Membership(s.config.Controller.View(), node.ID)}
 }
 
 // leaveSelf takes a machine out of the cluster, a step at each call. The last one revokes the

@@ -52,7 +52,7 @@ func (s *Server) listRevisions(ctx context.Context, in *ofService) (revisions ap
 	if err != nil {
 		return revisions, err
 	}
-	previous, snapshot := service.RollbackTarget(row), s.config.Controller.Snapshot()
+	previous, snapshot := service.RollbackTarget(row), s.config.Controller.View()
 	for _, entry := range service.History(row) {
 		workload := cluster.Workload{ID: entry.Workload, Name: entry.Name, Tenant: row.Tenant, Project: entry.Project, Spec: entry.Spec, Created: entry.Created}
 		workload.Visibility = cluster.Private

@@ -119,7 +119,7 @@ func (s *Server) deleteService(ctx context.Context, in *removal) error {
 	}
 	var members []cluster.Instance
 	row, err := s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		members = slices.Collect(state.Instances.By(controller.View(s.config.Controller), state.ByService, row.ID))
+		members = slices.Collect(state.Instances.By(s.config.Controller.View(), state.ByService, row.ID))
 		return remove(tx, row)
 	})
 	if err == nil {
@@ -131,7 +131,7 @@ func (s *Server) deleteService(ctx context.Context, in *removal) error {
 func (s *Server) scaleService(ctx context.Context, in *scaleService) (cluster.Service, error) {
 	var members []cluster.Instance
 	row, err := s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		members = slices.Collect(state.Instances.By(controller.View(s.config.Controller), state.ByService, row.ID))
+		members = slices.Collect(state.Instances.By(s.config.Controller.View(), state.ByService, row.ID))
 		return service.Scale(tx, s.config.Controller.Site(), row, in.Body.Count, in.Body.Force)
 	})
 	if err == nil {
@@ -156,7 +156,7 @@ func (s *Server) changeService(ctx context.Context, ref string, m Matching, chan
 
 func (s *Server) serviceOf(row cluster.Service) api.Service {
 	cases := s.config.Controller
-	status := service.StatusOf(cases.Snapshot(), row)
+	status := service.StatusOf(cases.View(), row)
 	shown := api.Service{
 		ID:          row.ID,
 		Name:        row.Name,
@@ -237,7 +237,7 @@ func (s *Server) reportServices(r metrics.Report) {
 	wanted := r.Gauge("ciao_controller_service_wanted_instances", "The count of a service.", "tenant", "service")
 	ready := r.Gauge("ciao_controller_service_ready_instances", "Ready instances of a service.", "tenant", "service")
 	inState := r.Gauge("ciao_controller_service_state", "1 for the state that a service is in.", "tenant", "service", "state")
-	snapshot := s.config.Controller.Snapshot()
+	snapshot := s.config.Controller.View()
 	for row := range state.Services.All(snapshot) {
 		tenant, _ := state.Tenants.Get(snapshot, row.Tenant)
 		status := service.StatusOf(snapshot, row)

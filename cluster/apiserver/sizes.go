@@ -27,7 +27,6 @@ type resizeInstance struct {
 }
 
 func (s *Server) registerSizes(to audiences) {
-	sizes := controller.Sizes{Controller: s.config.Controller}
 	handleThing(s, to.tenants, operation("configure-volume", http.MethodPatch, "/volumes/{ref}/settings",
 		"Grow a volume, or choose whether it is backed up; a disk is growing until it has the size", "volumes"),
 		func(ctx context.Context, in *configureVolume) (cluster.Volume, error) {
@@ -36,7 +35,7 @@ func (s *Server) registerSizes(to audiences) {
 				options += fmt.Sprintf(" --backup=%t", *in.Body.Backup)
 			}
 			callOf(ctx).options = strings.TrimSpace(options)
-			return sizes.ConfigureVolume(ctx, scopeOf(ctx), in.Ref, controller.VolumeSettings(in.Body), in.match()...)
+			return s.config.Controller.ConfigureVolume(ctx, scopeOf(ctx), in.Ref, controller.VolumeSettings(in.Body), in.match()...)
 		}, s.volumeOf)
 	handleThing(s, to.tenants, action("resize-instance", "/instances/{ref}/resize",
 		"Change the vCPUs, memory or disk of an instance; its resize is pending until its node has applied or refused it", "instances"),
@@ -47,7 +46,7 @@ func (s *Server) registerSizes(to audiences) {
 			}
 			callOf(ctx).options = strings.TrimSpace(amountFlag("--vcpus %s", wanted.CPU) +
 				amountFlag("--memory-mib %d", wanted.MemoryMiB) + amountFlag("--disk-mib %d", wanted.DiskMiB))
-			return sizes.ResizeInstance(ctx, scopeOf(ctx), in.Ref, wanted, in.match()...)
+			return s.config.Controller.ResizeInstance(ctx, scopeOf(ctx), in.Ref, wanted, in.match()...)
 		}, s.instanceOf)
 }
 

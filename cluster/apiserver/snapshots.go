@@ -98,7 +98,7 @@ func (s *Server) snapshotOf(row cluster.Snapshot) api.Snapshot {
 		Parts:       list(row.Parts),
 		SizeMiB:     row.SizeMiB,
 		Node:        row.Node,
-		Move:        controller.MoveOf(s.config.Controller, row.ID),
+		Move:        s.config.Controller.MoveOf(row.ID),
 		Pause:       row.Pause,
 		Warnings:    row.Warnings,
 		Created:     row.Created,
@@ -108,7 +108,7 @@ func (s *Server) snapshotOf(row cluster.Snapshot) api.Snapshot {
 }
 
 func (s *Server) restoreOf(r cluster.Restore) api.Restore {
-	source := controller.SourceOf(s.config.Controller, r)
+	source := s.config.Controller.SourceOf(r)
 	shown := api.Restore{
 		ID:       r.ID,
 		Tenant:   r.Tenant,

@@ -26,12 +26,12 @@ func (s *Server) registerStatus(to audiences) {
 
 // survey looks at the newest rows.
 func (s *Server) survey() survey.Survey {
-	return survey.Survey{Store: s.config.Controller.Snapshot(), Now: time.Now(), Vault: s.config.Secrets}
+	return survey.Survey{Store: s.config.Controller.View(), Now: time.Now(), Vault: s.config.Secrets}
 }
 
 // status fails if the store does not answer, because old rows could report that all is well.
 func (s *Server) status(ctx context.Context, in *getStatus) (status api.Status, err error) {
-	err = controller.Read(ctx, s.config.Controller, func(r store.Reader) {
+	err = s.config.Controller.Read(ctx, func(r store.Reader) {
 		report := survey.Survey{Store: r, Now: time.Now(), Vault: s.config.Secrets}.Report(scopeOf(ctx), s.machines(ctx))
 		status = api.Status{Troubled: report.Troubled, Items: []api.StatusEntry{}}
 		for _, e := range report.Entries {

@@ -49,7 +49,7 @@ func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume
 func (s *Server) deleteVolume(ctx context.Context, in *removal) (cluster.Volume, error) {
 	cases := s.config.Controller
 	in.note(ctx)
-	v, err := controller.DeleteVolume(ctx, cases, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
+	v, err := cases.DeleteVolume(ctx, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
 	if err == nil {
 		tellUndo(ctx, s.volumeOutlook(v), api.Undo{Type: "volume", Name: state.VolumeName(v), How: api.UndoPlain})
 	}
@@ -98,7 +98,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		KeptFor:     s.keptFor(s.volumeOutlook(v)),
 		Reason:      v.Reason,
 		Restore:     v.Restoring,
-		Move:        controller.MoveOf(s.config.Controller, v.ID),
+		Move:        s.config.Controller.MoveOf(v.ID),
 		Created:     v.Created,
 
 		BackedUp:  s.config.Backups.BackedUp(v),

@@ -17,7 +17,7 @@ import (
 // test their tunnels against the same witness, whichever controller they ask, so that only the
 // nodes that cannot reach it are reported.
 func (s *Server) showWitness(w http.ResponseWriter, _ *http.Request, _ string) {
-	rows := s.config.Controller.Snapshot()
+	rows := s.config.Controller.View()
 	if state.Controllers.Len(rows) > 0 {
 		writeJSON(w, leaderWitness(rows))
 		return

@@ -15,7 +15,7 @@ import (
 // attaching. ErrConflict: the volume is attached and not shared, the instance runs and is no VM, it
 // is between states, or the two are on different nodes.
 func (c *Controller) AttachVolume(ctx context.Context, scope, ref, instanceRef string, place cluster.VolumePlace, match ...Tag) (cluster.Volume, error) {
-	if err := c.unfoldFor(ctx, scope, instanceRef); err != nil {
+	if err := c.UnfoldInstance(ctx, scope, instanceRef); err != nil {
 		return cluster.Volume{}, err
 	}
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {

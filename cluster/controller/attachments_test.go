@@ -77,7 +77,7 @@ func (w *world) clear() {
 	w.t.Helper()
 	w.fake.with(func() { w.fake.drop = nil })
 	for _, i := range w.instances() {
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, i.ID); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, i.ID, false); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -86,7 +86,7 @@ func (w *world) clear() {
 		list, _, err := w.c.Volumes(w.ctx, Operator, Page{})
 		for _, v := range list {
 			if v.State == cluster.VolumeAvailable {
-				_, err = w.c.DeleteVolume(w.ctx, w.tenant.ID, v.ID)
+				_, err = w.c.DeleteVolume(w.ctx, w.tenant.ID, v.ID, false)
 			}
 			if err != nil {
 				w.t.Fatal(err)
@@ -168,7 +168,7 @@ func TestVolumesThatARunningMachineIsRefused(t *testing.T) {
 		w.refused("of another node", attach(w.tenant.ID, "elsewhere", "vm", none), cluster.ErrConflict, "it is on node "+elsewhere.Node)
 		w.refused("of another tenant", attach(blue.ID, "spare", "vm", none), cluster.ErrNotFound, "not found")
 		w.refused("detach another tenant's", detach(blue.ID, "data"), cluster.ErrNotFound, "data")
-		w.refused("delete what it has", second(w.c.DeleteVolume(w.ctx, w.tenant.ID, "data")), cluster.ErrConflict, "detach it first")
+		w.refused("delete what it has", second(w.c.DeleteVolume(w.ctx, w.tenant.ID, "data", false)), cluster.ErrConflict, "detach it first")
 		for k := range cluster.MaxVolumesPerInstance - 1 {
 			name := fmt.Sprint("more-", k)
 			w.volume(name)
@@ -268,7 +268,7 @@ func TestVolumesOfAMachineThatStopsMeanwhile(t *testing.T) {
 				case "stop":
 					_, err = w.c.StopInstance(w.ctx, w.tenant.ID, "vm")
 				case "delete":
-					_, err = w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm")
+					_, err = w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm", false)
 				}
 				if err != nil {
 					t.Fatal(err)
@@ -346,7 +346,7 @@ func TestVolumesOfAnInstanceThatRanUnreported(t *testing.T) {
 						return drop(n, f, up)
 					}
 				})
-				if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, made[0].ID); err != nil {
+				if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, made[0].ID, false); err != nil {
 					t.Fatal(err)
 				}
 				v := w.untilVolume("data", cluster.VolumeAvailable)

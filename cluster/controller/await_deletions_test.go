@@ -19,7 +19,7 @@ func TestCreateRightAfterDelete(t *testing.T) {
 		}
 		old := w.create(1, "web")[0]
 		w.untilState(cluster.Active, 1)
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web", false); err != nil {
 			t.Fatal(err)
 		}
 		if next := w.create(1, "web")[0]; next.ID == old.ID {
@@ -29,7 +29,7 @@ func TestCreateRightAfterDelete(t *testing.T) {
 
 		node := w.instance("web").Node
 		w.fake.disconnect(node)
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web", false); err != nil {
 			t.Fatal(err)
 		}
 		begun := time.Now()
@@ -64,7 +64,7 @@ func TestDeleteWhatADeletedInstanceUses(t *testing.T) {
 		}
 		remove := func(name string) {
 			t.Helper()
-			if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name); err != nil {
+			if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name, false); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -78,7 +78,7 @@ func TestDeleteWhatADeletedInstanceUses(t *testing.T) {
 			t.Errorf("deleting the workload of an instance that stays: %v", err)
 		}
 		remove("second")
-		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data"); err != nil {
+		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data", false); err != nil {
 			t.Error(err)
 		}
 		if err := w.c.DeleteWorkload(w.ctx, Operator, "web"); err != nil {

@@ -51,7 +51,7 @@ func (w *world) balanced() (s payload.Service) {
 
 func TestBackendsAreDrained(t *testing.T) {
 	stop := func(w *world) error { _, err := w.c.StopInstance(w.ctx, w.tenant.ID, "app-1"); return err }
-	remove := func(w *world) error { _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "app-1"); return err }
+	remove := func(w *world) error { _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "app-1", false); return err }
 	evacuate := func(w *world) error { // the reconciler moves only groups; a service replaces its other instances
 		i := w.instance("app-1")
 		i.Spec.Requirements.Together = "group"

@@ -18,8 +18,8 @@ func (c *Controller) unfold(ctx context.Context, id string) (more bool, err erro
 	return more, err
 }
 
-// unfoldFor unfolds the batch that an instance is still in.
-func (c *Controller) unfoldFor(ctx context.Context, scope, ref string) error {
+// UnfoldInstance gives an instance that is still in a batch its own row, so that it can be changed.
+func (c *Controller) UnfoldInstance(ctx context.Context, scope, ref string) error {
 	for {
 		var batch string
 		err := c.view(ctx, func(r store.Reader) (err error) {

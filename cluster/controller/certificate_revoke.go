@@ -47,7 +47,7 @@ func (c *Controller) RevokeUsers(ctx context.Context, request RevokeRequest) ([]
 	if err := c.authority.Revoke(c.revokedFile, serials...); err != nil {
 		return nil, cluster.DiskFull(c.revokedFile, err)
 	}
-	if err := requireShared(ctx, c); err != nil {
+	if err := c.requireShared(ctx); err != nil {
 		return nil, err
 	}
 	// The revocation is in force now, even if the store is full. ShareRevocations retries.

@@ -12,23 +12,20 @@ import (
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
-// Containers has the requests with which Docker's commands act on a running container.
-type Containers struct{ Controller *Controller }
-
 // containerTimeout bounds a node's answer.
 const containerTimeout = time.Minute
 
 // StopWithin is like [Controller.StopInstance], but a non-empty grace period overrides the
 // workload's. It accepts instances of any kind.
-func (c Containers) StopWithin(ctx context.Context, scope, ref, grace string, match ...Tag) (cluster.Instance, error) {
+func (c *Controller) StopWithin(ctx context.Context, scope, ref, grace string, match ...Tag) (cluster.Instance, error) {
 	if grace == "" {
-		return c.Controller.StopInstance(ctx, scope, ref, match...)
+		return c.StopInstance(ctx, scope, ref, match...)
 	}
 	parsed, err := cluster.ParseGrace(grace)
 	if err != nil || parsed < 0 || parsed > cluster.MaxStopGrace {
 		return cluster.Instance{}, fmt.Errorf("%w: grace must be a duration from 0s to %s", cluster.ErrInvalid, cluster.MaxStopGrace)
 	}
-	return c.Controller.changeInstance(ctx, scope, ref, match, func(r store.Tx, i *cluster.Instance, now time.Time) error {
+	return c.changeInstance(ctx, scope, ref, match, func(r store.Tx, i *cluster.Instance, now time.Time) error {
 		if i.Desired == cluster.WantActive {
 			i.Grace = parsed
 		}
@@ -37,19 +34,19 @@ func (c Containers) StopWithin(ctx context.Context, scope, ref, grace string, ma
 }
 
 // Signal sends a signal to a container's main process.
-func (c Containers) Signal(ctx context.Context, scope, ref string, signal cluster.Signal) error {
+func (c *Controller) Signal(ctx context.Context, scope, ref string, signal cluster.Signal) error {
 	if signal.Number() == 0 {
 		return fmt.Errorf("%w: %.32q is not a signal; write a name such as SIGHUP, or a number", cluster.ErrInvalid, signal)
 	}
-	return c.ask(ctx, scope, ref, "receive signals", payload.OpenStream{Signal: &payload.Signal{Number: signal.Number()}})
+	return c.askContainer(ctx, scope, ref, "receive signals", payload.OpenStream{Signal: &payload.Signal{Number: signal.Number()}})
 }
 
 // ExecDetached starts a command in a container, without input or output, and does not wait for it.
-func (c Containers) ExecDetached(ctx context.Context, scope, ref string, request ExecRequest) error {
+func (c *Controller) ExecDetached(ctx context.Context, scope, ref string, request ExecRequest) error {
 	if err := request.validate(); err != nil {
 		return err
 	}
-	return c.ask(ctx, scope, ref, "run detached commands", payload.OpenStream{ExecDetached: &payload.ExecWith{
+	return c.askContainer(ctx, scope, ref, "run detached commands", payload.OpenStream{ExecDetached: &payload.ExecWith{
 		Exec:        payload.Exec{Command: request.Command},
 		User:        request.User,
 		Directory:   request.Directory,
@@ -57,10 +54,10 @@ func (c Containers) ExecDetached(ctx context.Context, scope, ref string, request
 	}})
 }
 
-func (c Containers) ask(ctx context.Context, scope, ref, ability string, open payload.OpenStream) error {
+func (c *Controller) askContainer(ctx context.Context, scope, ref, ability string, open payload.OpenStream) error {
 	ctx, cancel := context.WithTimeout(ctx, containerTimeout)
 	defer cancel()
-	instance, err := c.Controller.target(ctx, scope, ref)
+	instance, err := c.target(ctx, scope, ref)
 	switch {
 	case err != nil:
 		return err
@@ -72,7 +69,7 @@ func (c Containers) ask(ctx context.Context, scope, ref, ability string, open pa
 			return err
 		}
 	}
-	node, err := c.Controller.open(ctx, instance, open)
+	node, err := c.open(ctx, instance, open)
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func TestNewVolumeOfAStoppedContainer(t *testing.T) {
 				return false
 			}
 		})
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "box"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "box", false); err != nil {
 			w.t.Fatal(err)
 		}
 		w.untilVolume("data", cluster.VolumeAvailable)

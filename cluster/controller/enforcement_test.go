@@ -80,7 +80,7 @@ func TestPolicyPrecedesStartsAndFollowsChanges(t *testing.T) {
 		w.untilState(cluster.Active, 4)
 
 		freed := state.IPv4Of(w.instance("db-1").Addresses)
-		_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "db-1")
+		_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "db-1", false)
 		require.NoError(t, err)
 		w.until("db-1 is gone", func() bool { return len(w.instances()) == 3 })
 		w.create(1, "heir")

@@ -84,7 +84,7 @@ func TestInstancesStayWithoutAnotherNode(t *testing.T) {
 		w.fake.with(func() { w.fake.nodes[second].labels = map[string]string{"zone": "a"} })
 		w.fake.disconnect(second)
 		w.fake.reconnect(second)
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "other"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "other", false); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"labels", "spread"} {

@@ -111,9 +111,9 @@ func freeAddress(r store.Reader, pool cluster.Pool) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("pool %q: %w: all of its %d addresses are taken; delete an external IP, or ask an operator for more", pool.Name, cluster.ErrNoCapacity, pool.Size())
 }
 
-// unfoldTarget is unfoldFor where ref may name a service, too.
+// unfoldTarget is UnfoldInstance where ref may name a service, too.
 func (c *Controller) unfoldTarget(ctx context.Context, scope, ref string) error {
-	if err := c.unfoldFor(ctx, scope, ref); !errors.Is(err, cluster.ErrNotFound) {
+	if err := c.UnfoldInstance(ctx, scope, ref); !errors.Is(err, cluster.ErrNotFound) {
 		return err
 	}
 	return nil

@@ -90,7 +90,7 @@ func TestLifeOfAnExternalIP(t *testing.T) {
 		if m, u := w.hasEvent("Mapped"), w.hasEvent("Unmapped"); m != 2 || u != 1 {
 			t.Errorf("%d events Mapped and %d Unmapped, want 2 and 1", m, u)
 		}
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilExternal(address, cluster.ExternalReserved)
@@ -127,7 +127,7 @@ func TestExternalIPOfIPv6(t *testing.T) {
 		if got := w.mapped(); !slices.Equal(got, want) {
 			t.Errorf("the CNCI maps %v, want %v", got, want)
 		}
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilExternal("2001:db8::101", cluster.ExternalReserved)
@@ -242,7 +242,7 @@ func TestInstanceWithAsManyExternalIPsAsOneMayHave(t *testing.T) {
 		for _, address := range all {
 			w.untilExternal(address, cluster.ExternalMapped)
 		}
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web-1"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web-1", false); err != nil {
 			t.Fatal(err)
 		}
 		for _, address := range all {

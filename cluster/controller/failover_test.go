@@ -236,7 +236,7 @@ func TestIdleSubnetIsRemovedWithItsStandIn(t *testing.T) {
 	inFailoverWorld(t, 2, func(w failoverWorld) {
 		w.fake.disconnect(w.first.Node)
 		w.untilServedBy(w.fake.order[2])
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web", false); err != nil {
 			t.Fatal(err)
 		}
 		w.until("the stand-in is deleted", func() bool { return w.fake.held() == 1 })

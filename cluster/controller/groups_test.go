@@ -140,7 +140,9 @@ func TestStoppedAfterAnotherTookItsNode(t *testing.T) {
 		if _, err := w.c.StartInstance(w.ctx, w.tenant.ID, "bound"); !errors.Is(err, cluster.ErrConflict) {
 			t.Errorf("it may start beside the other: %v", err)
 		}
-		ask(w.c.DeleteInstance, "other")
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "other", false); err != nil {
+			t.Fatal(err)
+		}
 		w.until("the other is gone", func() bool { return len(w.instances()) == 1 })
 		ask(w.c.StopInstance, "bound")
 		becomes("bound", cluster.Stopped, first)
@@ -236,7 +238,7 @@ func (s *shaker) step() {
 		s.made++
 		s.createOf("spread", fmt.Sprint("s", s.made), 1+s.random.IntN(2))
 	case 4:
-		_, err = s.c.DeleteInstance(s.ctx, s.tenant.ID, one)
+		_, err = s.c.DeleteInstance(s.ctx, s.tenant.ID, one, false)
 	case 5:
 		_, err = s.c.StopInstance(s.ctx, s.tenant.ID, one)
 	case 6:

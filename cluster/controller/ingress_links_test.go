@@ -57,7 +57,7 @@ func (w *world) setRouted(name string, routed bool) {
 
 func TestRoutedInstancesWaitForTheIngress(t *testing.T) {
 	stop := func(w *world) error { _, err := w.c.StopInstance(w.ctx, w.tenant.ID, "app-1"); return err }
-	remove := func(w *world) error { _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "app-1"); return err }
+	remove := func(w *world) error { _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "app-1", false); return err }
 	const second = time.Second
 	for _, c := range []struct {
 		name                   string
@@ -174,7 +174,7 @@ func TestIngressThroughTheLifeOfAService(t *testing.T) {
 		ctx, cancel := context.WithCancel(w.ctx)
 		done := make(chan error)
 		go func() {
-			done <- lead.Run(ctx, loop.Env{Store: w.db, Logger: w.c.logger, Proxy: NodeRequests{w.c}.Proxy})
+			done <- lead.Run(ctx, loop.Env{Store: w.db, Logger: w.c.logger, Proxy: w.c.ConnectProxy})
 		}()
 		defer func() { cancel(); <-done; time.Sleep(time.Second) }()
 
@@ -228,7 +228,7 @@ func TestIngressThroughTheLifeOfAService(t *testing.T) {
 			}
 		})
 		var records strings.Builder
-		require.NoError(w.t, NodeRequests{w.c}.Requests(w.ctx, edge, cluster.Service{ID: "shop"}, 7, &records))
+		require.NoError(w.t, w.c.RequestLog(w.ctx, edge, cluster.Service{ID: "shop"}, 7, &records))
 		if records.String() != "7 of shop" {
 			w.t.Errorf("the node was asked for %s", &records)
 		}

@@ -60,14 +60,8 @@ func (c *Controller) StopInstance(ctx context.Context, scope, ref string, match 
 }
 
 // DeleteInstance deletes an instance. It stays in the list as deleting until its node has
-// confirmed.
-func (c *Controller) DeleteInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
-	return DeleteInstance(ctx, c, scope, ref, false, match...)
-}
-
-// DeleteInstance is like [Controller.DeleteInstance]. With purge, the instance's own data is erased
-// at once.
-func DeleteInstance(ctx context.Context, c *Controller, scope, ref string, purge bool, match ...Tag) (cluster.Instance, error) {
+// confirmed. With purge, the instance's own data is erased at once.
+func (c *Controller) DeleteInstance(ctx context.Context, scope, ref string, purge bool, match ...Tag) (cluster.Instance, error) {
 	return c.changeInstance(ctx, scope, ref, match, func(_ store.Tx, i *cluster.Instance, now time.Time) error {
 		state.WantDeleted(i, now)
 		i.Purge = i.Purge || purge
@@ -77,7 +71,7 @@ func DeleteInstance(ctx context.Context, c *Controller, scope, ref string, purge
 
 // changeInstance changes what is wanted of one instance, after unfolding its batch.
 func (c *Controller) changeInstance(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *cluster.Instance, time.Time) error) (changed cluster.Instance, err error) {
-	if err := c.unfoldFor(ctx, scope, ref); err != nil {
+	if err := c.UnfoldInstance(ctx, scope, ref); err != nil {
 		return changed, err
 	}
 	err = c.update(ctx, func(tx store.Tx) error {

@@ -80,7 +80,7 @@ func TestOlderSubnetsGetIPv6WithTheirNextInstance(t *testing.T) {
 			t.Errorf("the older has %v, the newer %v", old.Addresses, fresh.Addresses)
 		}
 		for _, name := range []string{"old", "new"} {
-			if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name); err != nil {
+			if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name, false); err != nil {
 				t.Fatal(err)
 			}
 		}

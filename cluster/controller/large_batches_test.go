@@ -55,7 +55,7 @@ func TestNameIsAmbiguousBeforeItsInstanceIsStored(t *testing.T) {
 		w.tenant = w.addTenant("blue")
 		blue := w.create(1, "db")[0]
 		check := func(when string) {
-			if _, err := w.c.DeleteInstance(w.ctx, Operator, "db"); !errors.Is(err, cluster.ErrConflict) {
+			if _, err := w.c.DeleteInstance(w.ctx, Operator, "db", false); !errors.Is(err, cluster.ErrConflict) {
 				t.Errorf("%s: deleting by name returned %v, want a conflict", when, err)
 			}
 			for _, want := range []cluster.Instance{red, blue} {

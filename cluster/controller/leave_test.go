@@ -37,7 +37,7 @@ func (w *world) unattachedVolume() cluster.Volume {
 	w.machine()
 	w.attach("data", "vm", cluster.VolumeAttaching)
 	w.untilVolume("data", cluster.VolumeAttached)
-	_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm")
+	_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm", false)
 	require.NoError(w.t, err)
 	return w.untilVolume("data", cluster.VolumeAvailable)
 }
@@ -169,7 +169,7 @@ func TestVolumesOfANodeThatLeftAreLost(t *testing.T) {
 				if v := w.untilVolume("data", cluster.VolumeLost); v.Reason == "" || w.hasEvent("VolumeLost") != 1 {
 					t.Errorf("the volume is %+v, with %d events", v, w.hasEvent("VolumeLost"))
 				}
-				_, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data")
+				_, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data", false)
 				require.NoError(t, err)
 				w.until("the volume gone", func() bool { return w.countVolumes() == 0 })
 				w.restart()

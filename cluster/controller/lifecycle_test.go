@@ -34,7 +34,7 @@ func TestLifeOfAnInstance(t *testing.T) {
 		if again.Generation != 2 || again.Node != first.Node || again.MAC != first.MAC || again.Addresses[0] != first.Addresses[0] {
 			t.Errorf("after stop and start it is %+v, before it was %+v", again, first)
 		}
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilGone()
@@ -340,7 +340,7 @@ func TestIdleSubnetUsedAgainWhileItsCNCIGoes(t *testing.T) {
 		w.create(1, "one")
 		w.untilState(cluster.Active, 1)
 		before, _, _ := w.c.CNCIs(w.ctx, w.tenant.ID, Page{})
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "one"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "one", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilGone()

@@ -208,7 +208,7 @@ func (h haul) disturb(random *rand.Rand, away map[string]time.Time) {
 	case n < 50:
 		_, err = h.c.StartInstance(h.ctx, h.tenant.ID, i.ID)
 	case n < 52 && len(instances) > 3 && i.Kind != cluster.KindVM:
-		_, err = h.c.DeleteInstance(h.ctx, h.tenant.ID, i.ID)
+		_, err = h.c.DeleteInstance(h.ctx, h.tenant.ID, i.ID, false)
 	case n < 55 && len(instances) < 5 && len(away) == 0:
 		err = h.createSharers(fmt.Sprint("c", random.Uint32()), 1, "v1+")
 	}

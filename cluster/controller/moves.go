@@ -14,13 +14,13 @@ import (
 )
 
 // BeginMove is [move.Begin] for a request that may have names in place of ids.
-func BeginMove(ctx context.Context, c *Controller, scope string, request move.Request) (begun cluster.Move, err error) {
+func (c *Controller) BeginMove(ctx context.Context, scope string, request move.Request) (begun cluster.Move, err error) {
 	if len(slices.DeleteFunc([]string{request.Instance, request.Volume, request.Snapshot}, func(ref string) bool { return ref == "" })) != 1 {
 		return begun, fmt.Errorf("%w: name exactly one instance, volume or snapshot to move", cluster.ErrInvalid)
 	}
 	if request.Instance != "" {
 		// The transaction reports an ambiguous name, with its candidates.
-		if err := c.unfoldFor(ctx, scope, request.Instance); err != nil && !errors.Is(err, cluster.ErrConflict) {
+		if err := c.UnfoldInstance(ctx, scope, request.Instance); err != nil && !errors.Is(err, cluster.ErrConflict) {
 			return begun, err
 		}
 	}
@@ -35,7 +35,7 @@ func BeginMove(ctx context.Context, c *Controller, scope string, request move.Re
 }
 
 // CancelMove is [move.Cancel] for a move that the scope can see.
-func CancelMove(ctx context.Context, c *Controller, scope, id string) (cancelled cluster.Move, err error) {
+func (c *Controller) CancelMove(ctx context.Context, scope, id string) (cancelled cluster.Move, err error) {
 	err = c.update(ctx, func(tx store.Tx) error {
 		m, err := state.Moves.Find(tx, scope, id)
 		if err == nil {
@@ -47,7 +47,7 @@ func CancelMove(ctx context.Context, c *Controller, scope, id string) (cancelled
 }
 
 // MoveOf returns the id of the unfinished move of an instance, a volume or a snapshot, or "".
-func MoveOf(c *Controller, id string) string {
+func (c *Controller) MoveOf(id string) string {
 	m, _ := state.MoveOf(c.store.Latest(), id)
 	return m.ID
 }

@@ -62,7 +62,7 @@ func TestNamedNetworksAreBoundedAndCollected(t *testing.T) {
 		}
 		w.untilState(cluster.Active, most+2)
 		for _, name := range []string{"i0", "plain"} {
-			_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name)
+			_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name, false)
 			require.NoError(t, err)
 		}
 		time.Sleep(90 * time.Second) // of fake time; the default network stays for five minutes

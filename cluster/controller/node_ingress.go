@@ -9,21 +9,21 @@ import (
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
-// Proxy is a loop.Proxy.
-func (n NodeRequests) Proxy(ctx context.Context, node string, updates io.Reader, statuses io.Writer) error {
-	conn, err := n.Controller.open(ctx, cluster.Instance{Node: node}, payload.OpenStream{Ingress: &payload.Ingress{}})
+// ConnectProxy sends updates to a node's ingress proxy, and receives its statuses.
+func (c *Controller) ConnectProxy(ctx context.Context, node string, updates io.Reader, statuses io.Writer) error {
+	conn, err := c.open(ctx, cluster.Instance{Node: node}, payload.OpenStream{Ingress: &payload.Ingress{}})
 	if err == nil {
 		_, err = stream.Attend(ctx, conn, stream.Terminal{Input: updates, Output: statuses, Errors: io.Discard})
 	}
 	return err
 }
 
-// Requests is a route.RequestSource. Its deadline is short, because a dead node delays the answer
-// of all others.
-func (n NodeRequests) Requests(ctx context.Context, node string, s cluster.Service, lines int, w io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, n.Controller.joinTimeout/5)
+// RequestLog writes the last requests that a node's proxy has served for a service. Its deadline is
+// short, because a dead node delays the answer of all others.
+func (c *Controller) RequestLog(ctx context.Context, node string, s cluster.Service, lines int, w io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, c.joinTimeout/5)
 	defer cancel()
-	conn, err := n.Controller.open(ctx, cluster.Instance{Node: node, Tenant: s.Tenant}, payload.OpenStream{Ingress: &payload.Ingress{Service: s.ID, Lines: lines}})
+	conn, err := c.open(ctx, cluster.Instance{Node: node, Tenant: s.Tenant}, payload.OpenStream{Ingress: &payload.Ingress{Service: s.ID, Lines: lines}})
 	if err == nil {
 		_, err = stream.Attend(ctx, conn, stream.Terminal{Output: w, Errors: io.Discard})
 	}

@@ -39,11 +39,11 @@ func TestTasksLearnTheAddressesOfMachines(t *testing.T) {
 				w.join(node, o.Stream, o.Secret, func(ctx context.Context, ends stream.Ends) (int, error) { return 0, task.Serve(ctx, ends, run) })
 			}
 		})
-		if _, err := (NodeRequests{w.c}).Task(w.ctx, instance.Node, task.Request{}, nil); cluster.CauseOf(err) != cluster.CauseDamage {
+		if _, err := w.c.RunTask(w.ctx, instance.Node, task.Request{}, nil); cluster.CauseOf(err) != cluster.CauseDamage {
 			w.t.Errorf("the error %v has lost its cause", err)
 		}
 		for _, request := range []task.Request{{Backup: &task.Backup{}}, {Maintain: &task.Maintain{}}, {Restore: &task.Restore{Repository: &task.Repository{}}}} {
-			_, err := NodeRequests{w.c}.Task(w.ctx, instance.Node, request, nil)
+			_, err := w.c.RunTask(w.ctx, instance.Node, request, nil)
 			require.NoError(w.t, err)
 			if got := <-received; !slices.Contains(got, public) {
 				w.t.Errorf("the node has got %v", got)

@@ -12,13 +12,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
-// OneOffs has the streams that `ciao compose run` and `ciao compose pull` need.
-type OneOffs struct{ Controller *Controller }
-
-// Attach connects to a one-off container that waits for its client, which starts it. The caller
-// joins the connection with the user's.
-func (o OneOffs) Attach(ctx context.Context, scope, ref string, size cluster.TerminalSize) (stream.Conn, error) {
-	return o.open(ctx, scope, ref, payload.OpenStream{Attach: &payload.Attach{Width: size.Width, Height: size.Height}})
+// AttachOneOff connects to a one-off container that waits for its client, which starts it. The
+// caller joins the connection with the user's.
+func (c *Controller) AttachOneOff(ctx context.Context, scope, ref string, size cluster.TerminalSize) (stream.Conn, error) {
+	return c.openOnNode(ctx, scope, ref, payload.OpenStream{Attach: &payload.Attach{Width: size.Width, Height: size.Height}})
 }
 
 // Bounds of a node's answer to ImageDigests.
@@ -28,10 +25,10 @@ const (
 )
 
 // ImageDigests asks an instance's node for the digests of its container's image.
-func (o OneOffs) ImageDigests(ctx context.Context, scope, ref string) ([]string, error) {
+func (c *Controller) ImageDigests(ctx context.Context, scope, ref string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, digestsTimeout)
 	defer cancel()
-	node, err := o.open(ctx, scope, ref, payload.OpenStream{ImageDigests: true})
+	node, err := c.openOnNode(ctx, scope, ref, payload.OpenStream{ImageDigests: true})
 	if err != nil {
 		return nil, err
 	}
@@ -49,8 +46,8 @@ func (l *digestList) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-func (o OneOffs) open(ctx context.Context, scope, ref string, open payload.OpenStream) (stream.Conn, error) {
-	instance, err := o.Controller.Instance(ctx, scope, ref)
+func (c *Controller) openOnNode(ctx context.Context, scope, ref string, open payload.OpenStream) (stream.Conn, error) {
+	instance, err := c.Instance(ctx, scope, ref)
 	switch {
 	case err != nil:
 		return nil, err
@@ -59,5 +56,5 @@ func (o OneOffs) open(ctx context.Context, scope, ref string, open payload.OpenS
 	case instance.Node == "":
 		return nil, fmt.Errorf("%w: instance %s is %s, and has no container yet", cluster.ErrConflict, instance.Name, instance.State)
 	}
-	return o.Controller.open(ctx, instance, open)
+	return c.open(ctx, instance, open)
 }

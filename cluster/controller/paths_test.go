@@ -96,7 +96,7 @@ func TestNeighboursFollowTheInstances(t *testing.T) {
 		})
 
 		one := w.instances()[0]
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, one.ID); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, one.ID, false); err != nil {
 			t.Fatal(err)
 		}
 		w.until("eight left", func() bool { return len(w.instances()) == 8 })
@@ -153,7 +153,7 @@ func TestLostPathsAreAskedFor(t *testing.T) {
 			t.Helper()
 			all := w.instances()
 			for _, i := range all[:count] {
-				if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, i.ID); err != nil {
+				if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, i.ID, false); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -245,7 +245,7 @@ func TestManySubnetsOnManyNodes(t *testing.T) {
 		for _, i := range w.instances() {
 			if i.Node != away && !gone[i.Subnet] && len(gone) < many/4 {
 				gone[i.Subnet] = true
-				if _, err := w.c.DeleteInstance(w.ctx, Operator, i.ID); err != nil {
+				if _, err := w.c.DeleteInstance(w.ctx, Operator, i.ID, false); err != nil {
 					t.Fatal(err)
 				}
 			}

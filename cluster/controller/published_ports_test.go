@@ -136,7 +136,7 @@ func TestNamedPortIsFreeAfterItsInstanceIsGone(t *testing.T) {
 		w.publish("server", cluster.PortSpec{Port: 80, Published: 8080})
 		w.createOf("server", "s", 1)
 		w.untilState(cluster.Active, 1)
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "s"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "s", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilGone()
@@ -241,7 +241,7 @@ func TestPortsOfMachinesAreUnique(t *testing.T) {
 		}
 
 		for _, i := range w.instances() {
-			if _, err := w.c.DeleteInstance(w.ctx, Operator, i.ID); err != nil {
+			if _, err := w.c.DeleteInstance(w.ctx, Operator, i.ID, false); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -134,11 +134,11 @@ func (c *customer) request() {
 	case 5:
 		_, err = c.c.StartInstance(c.ctx, c.tenant.ID, c.anyInstance())
 	case 6, 7:
-		_, err = c.c.DeleteInstance(c.ctx, c.tenant.ID, c.anyInstance())
+		_, err = c.c.DeleteInstance(c.ctx, c.tenant.ID, c.anyInstance(), false)
 	case 8:
 		_, err = c.c.CreateVolume(c.ctx, c.tenant.ID, VolumeRequest{SizeMiB: 1 + c.random.Int64N(1200)})
 	case 9:
-		_, err = c.c.DeleteVolume(c.ctx, c.tenant.ID, c.anyVolume())
+		_, err = c.c.DeleteVolume(c.ctx, c.tenant.ID, c.anyVolume(), false)
 	case 10:
 		node := c.fake.order[c.random.IntN(len(c.fake.order))]
 		if c.fake.nodes[node].connected {
@@ -225,7 +225,7 @@ func (c *customer) leave() {
 		list, _, err := c.c.Volumes(c.ctx, c.tenant.ID, Page{})
 		for _, v := range list {
 			if v.State != cluster.VolumeDeleting {
-				_, err = c.c.DeleteVolume(c.ctx, c.tenant.ID, v.ID)
+				_, err = c.c.DeleteVolume(c.ctx, c.tenant.ID, v.ID, false)
 			}
 		}
 		if err != nil {

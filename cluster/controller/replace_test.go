@@ -132,7 +132,10 @@ func TestReplacementIsDroppedWhenItIsNotNeeded(t *testing.T) {
 	for name, change := range map[string]func(w *world, first string) error{
 		"the node is restored": func(w *world, first string) error { _, err := w.c.RestoreNode(w.ctx, first); return err },
 		"it is stopped":        func(w *world, _ string) error { _, err := w.c.StopInstance(w.ctx, w.tenant.ID, "s"); return err },
-		"it is deleted":        func(w *world, _ string) error { _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "s"); return err },
+		"it is deleted": func(w *world, _ string) error {
+			_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "s", false)
+			return err
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -171,7 +174,7 @@ func TestFailedReplacementStopsNothing(t *testing.T) {
 			t.Errorf("what stays: %+v, %v", n.Staying, err)
 		}
 		w.fake.with(func() { w.fake.onStart = nil })
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "s-r1"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "s-r1", false); err != nil {
 			t.Fatal(err)
 		}
 		w.served(1, "another attempt works", func() bool { return w.replaced(1, second) })

@@ -305,7 +305,7 @@ func (w *world) randomly(random *rand.Rand, steps int) {
 		case what == 3:
 			_, _ = w.c.StartInstance(w.ctx, Operator, pick())
 		case what == 4:
-			_, _ = w.c.DeleteInstance(w.ctx, Operator, pick())
+			_, _ = w.c.DeleteInstance(w.ctx, Operator, pick(), false)
 		default:
 			time.Sleep(time.Duration(random.IntN(3000)) * time.Millisecond)
 		}

@@ -8,13 +8,13 @@ import (
 )
 
 // RestoreOf returns the id of the restore that an instance waits for; empty if there is none.
-func RestoreOf(c *Controller, i cluster.Instance) string {
+func (c *Controller) RestoreOf(i cluster.Instance) string {
 	restore, _ := state.RestoreOf(c.store.Latest(), i)
 	return restore.ID
 }
 
 // SourceOf returns the copy that a restore reads; zero if it is gone.
-func SourceOf(c *Controller, r cluster.Restore) subject.Copy {
+func (c *Controller) SourceOf(r cluster.Restore) subject.Copy {
 	if source, err := subject.Get(c.store.Latest(), r.Source); err == nil {
 		return source
 	}

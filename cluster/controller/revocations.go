@@ -90,7 +90,7 @@ func exchangeRevocations(ctx context.Context, db store.Store, own Revocations, m
 
 // requireShared stores the list if there are several controllers. Otherwise a revocation would be
 // lost with the machine that has acknowledged it.
-func requireShared(ctx context.Context, c *Controller) error {
+func (c *Controller) requireShared(ctx context.Context) error {
 	if c.revocations == nil || state.Controllers.Len(c.store.Latest()) < 2 {
 		return nil
 	}
@@ -119,5 +119,5 @@ func (c *Controller) RevokeIdentity(identity string) error {
 	if err := c.authority.RevokeNode(c.revokedFile, id); err != nil {
 		return err
 	}
-	return requireShared(context.Background(), c) // even if the caller has left; the store has a deadline
+	return c.requireShared(context.Background()) // even if the caller has left; the store has a deadline
 }

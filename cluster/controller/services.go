@@ -8,9 +8,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Snapshot returns the newest rows, for the queries of other packages.
-func (c *Controller) Snapshot() store.Reader { return c.store.Latest() }
-
 // serviceSource reports a service as changed when rows of another table change that its status is
 // derived from, such as its instances.
 func serviceSource[T any](table *store.Table[T], serviceOf func(T) string) source {

@@ -254,11 +254,11 @@ func TestRefusalsOfSharers(t *testing.T) {
 		w.untilState(cluster.Stopped, 1)
 		_, err = w.c.DetachVolume(w.ctx, w.tenant.ID, "v1")
 		w.expectRefusal(err, "a-2 is active")
-		_, err = w.c.DeleteVolume(w.ctx, w.tenant.ID, "v1")
+		_, err = w.c.DeleteVolume(w.ctx, w.tenant.ID, "v1", false)
 		w.expectRefusal(err, "and 1 more share it")
 		w.expectMounts("v1", "a-1/v1+ a-2/v1+")
 
-		_, err = w.c.DeleteInstance(w.ctx, w.tenant.ID, "a-2")
+		_, err = w.c.DeleteInstance(w.ctx, w.tenant.ID, "a-2", false)
 		require.NoError(t, err)
 		w.until("a-2 is gone", func() bool { return len(w.instances()) == 3 })
 		w.expectMounts("v1", "a-1/v1+")
@@ -294,7 +294,7 @@ func TestNewVolumeStaysWhileASharerIsOnItsNode(t *testing.T) {
 			if v, _ := w.c.Volume(w.ctx, w.tenant.ID, "v1"); v.Node != home {
 				t.Fatalf("before %s is deleted, the volume is on node %q", name, v.Node)
 			}
-			_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name)
+			_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, name, false)
 			require.NoError(t, err)
 			w.until("it is gone", func() bool { return len(w.instances()) == 1-left })
 		}

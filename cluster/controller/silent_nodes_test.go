@@ -210,7 +210,7 @@ func (w *world) stopSecond() error {
 }
 
 func (w *world) deleteSecond() error {
-	_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "second")
+	_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "second", false)
 	return err
 }
 

@@ -14,9 +14,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Sizes implements the use cases that resize volumes and instances. Package resize completes them.
-type Sizes struct{ Controller *Controller }
-
 // VolumeSettings are changes of a volume. A zero field changes nothing.
 type VolumeSettings struct {
 	SizeMiB int64
@@ -24,14 +21,14 @@ type VolumeSettings struct {
 }
 
 // ConfigureVolume grows a volume, and includes it in backups or excludes it.
-func (s Sizes) ConfigureVolume(ctx context.Context, scope, ref string, settings VolumeSettings, match ...Tag) (cluster.Volume, error) {
+func (c *Controller) ConfigureVolume(ctx context.Context, scope, ref string, settings VolumeSettings, match ...Tag) (cluster.Volume, error) {
 	var problems cluster.Problems
 	problems.AddIf(settings == VolumeSettings{}, "size_mib", "is required unless backup is given")
 	problems.AddIf(settings.SizeMiB < 0 || settings.SizeMiB > cluster.MaxVolumeMiB, "size_mib", "must be from 1 to %d", cluster.MaxVolumeMiB)
 	if err := problems.Err(); err != nil {
 		return cluster.Volume{}, err
 	}
-	volume, err := s.Controller.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
+	volume, err := c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		if settings.Backup != nil {
 			v.NoBackup = !*settings.Backup
 		}
@@ -40,18 +37,18 @@ func (s Sizes) ConfigureVolume(ctx context.Context, scope, ref string, settings 
 		}
 		return state.GrowVolume(tx, v, cmp.Or(settings.SizeMiB, v.SizeMiB))
 	})
-	s.Controller.noteRefusal(ctx, volume.Tenant, err)
+	c.noteRefusal(ctx, volume.Tenant, err)
 	return volume, err
 }
 
 // ResizeInstance changes an instance's requirements; zero amounts are unchanged. A limit below the
 // new requirement is raised to match. The instance reserves both sizes until its node answers.
-func (s Sizes) ResizeInstance(ctx context.Context, scope, ref string, wanted cluster.Resources, match ...Tag) (cluster.Instance, error) {
+func (c *Controller) ResizeInstance(ctx context.Context, scope, ref string, wanted cluster.Resources, match ...Tag) (cluster.Instance, error) {
 	if wanted == (cluster.Resources{}) {
 		return cluster.Instance{}, fmt.Errorf("%w: give at least one of vcpus, memory_mib and disk_mib", cluster.ErrInvalid)
 	}
 	var tenant string
-	resized, err := s.Controller.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, _ time.Time) error {
+	resized, err := c.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, _ time.Time) error {
 		tenant = i.Tenant
 		from, next := i.Spec.Requirements.Size(), *i
 		to := sizeWith(from, wanted)
@@ -66,7 +63,7 @@ func (s Sizes) ResizeInstance(ctx context.Context, scope, ref string, wanted clu
 			}
 			return nil
 		}
-		if err := cmp.Or(checkSize(tx, next, from), s.checkNode(tx, *i, to)); err != nil {
+		if err := cmp.Or(checkSize(tx, next, from), c.checkRoomToGrow(tx, *i, to)); err != nil {
 			return err
 		}
 		pending := *cmp.Or(i.Resize, &cluster.Resize{})
@@ -75,7 +72,7 @@ func (s Sizes) ResizeInstance(ctx context.Context, scope, ref string, wanted clu
 		*i = next
 		return state.Instances.Update(tx, next)
 	})
-	s.Controller.noteRefusal(ctx, tenant, err)
+	c.noteRefusal(ctx, tenant, err)
 	return resized, err
 }
 
@@ -130,7 +127,7 @@ func checkSize(r store.Reader, i cluster.Instance, from cluster.Size) error {
 	return quota.CheckResize(tenant.Quota, from.Resources, to)
 }
 
-func (s Sizes) checkNode(r store.Reader, i cluster.Instance, to cluster.Size) error {
+func (c *Controller) checkRoomToGrow(r store.Reader, i cluster.Instance, to cluster.Size) error {
 	node, err := state.Nodes.Get(r, i.Node)
 	switch {
 	case i.Node == "" || errors.Is(err, store.ErrNotFound):
@@ -142,5 +139,5 @@ func (s Sizes) checkNode(r store.Reader, i cluster.Instance, to cluster.Size) er
 	case !state.NodeHas(r, i.Node, cluster.FeatureResize):
 		return state.Conflictf("its node runs a version of ciao that cannot resize instances; an operator must upgrade it first")
 	}
-	return to.CheckGrowth(i.Resources(), state.RoomBeside(s.Controller.store.Latest(), s.Controller.overcommit, node, i.ID))
+	return to.CheckGrowth(i.Resources(), state.RoomBeside(c.store.Latest(), c.overcommit, node, i.ID))
 }

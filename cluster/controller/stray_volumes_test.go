@@ -72,7 +72,7 @@ func TestStraysOfANodeThatReturns(t *testing.T) {
 		w.until("its node is missing", func() bool { n, err := w.c.Node(w.ctx, node); return err == nil && n.State == cluster.NodeMissing })
 		w.evacuate(node, true)
 		w.detach("data", cluster.VolumeLost)
-		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data"); err != nil {
+		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data", false); err != nil {
 			t.Fatal(err)
 		}
 		w.until("the volume gone", func() bool { return w.countVolumes() == 0 })

@@ -54,7 +54,7 @@ func TestTraces(t *testing.T) {
 		if _, err := w.c.Traces(w.ctx, other.ID, one.ID); !errors.Is(err, cluster.ErrNotFound) {
 			t.Errorf("another tenant's: %v", err)
 		}
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, one.ID); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, one.ID, false); err != nil {
 			t.Fatal(err)
 		}
 		w.until("it is gone", func() bool { return len(w.instances()) == 0 })

@@ -20,16 +20,10 @@ func (c *Controller) Transact(ctx context.Context, scope string, change func(sto
 	return err
 }
 
-// UnfoldInstance gives an instance that is still in a batch its row, so that a use case of another
-// package can change it.
-func UnfoldInstance(ctx context.Context, c *Controller, scope, ref string) error {
-	return c.unfoldFor(ctx, scope, ref)
-}
-
 // View returns the newest rows that this controller has seen. They may be slightly stale.
-func View(c *Controller) store.Reader { return c.store.Latest() }
+func (c *Controller) View() store.Reader { return c.store.Latest() }
 
 // Read runs a query of another package on rows that are known to be current.
-func Read(ctx context.Context, c *Controller, query func(store.Reader)) error {
+func (c *Controller) Read(ctx context.Context, query func(store.Reader)) error {
 	return c.view(ctx, func(r store.Reader) error { query(r); return nil })
 }

@@ -23,7 +23,7 @@ var errDiscard = errors.New("discard the transaction")
 
 // Try runs steps in a trial, and returns their error. Like a real request, it runs them again after
 // deletions that may lift that error.
-func Try(ctx context.Context, c *Controller, tenant string, steps func(*Trial) error) error {
+func (c *Controller) Try(ctx context.Context, tenant string, steps func(*Trial) error) error {
 	err := c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
 		return cmp.Or(steps(&Trial{DryRun: state.DryRun{Tx: tx}, c: c, tenant: tenant}), errDiscard)
 	})

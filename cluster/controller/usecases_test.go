@@ -119,7 +119,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 			"by name":          func() error { _, err := w.c.Instance(w.ctx, blue, "web"); return err },
 			"stop":             func() error { _, err := w.c.StopInstance(w.ctx, blue, mine.ID); return err },
 			"start":            func() error { _, err := w.c.StartInstance(w.ctx, blue, mine.ID); return err },
-			"delete":           func() error { _, err := w.c.DeleteInstance(w.ctx, blue, mine.ID); return err },
+			"delete":           func() error { _, err := w.c.DeleteInstance(w.ctx, blue, mine.ID, false); return err },
 			"workload":         func() error { _, err := w.c.Workload(w.ctx, blue, private.ID); return err },
 			"workload by name": func() error { _, err := w.c.Workload(w.ctx, blue, "mine"); return err },
 			"delete workload":  func() error { return w.c.DeleteWorkload(w.ctx, blue, private.ID) },
@@ -387,7 +387,7 @@ func TestWatch(t *testing.T) {
 			w.fake.tell(i.Node, ssntp.Progress, payload.Progress{Instance: i.ID, Generation: 1, Step: "pull", Percent: 40})
 		})
 		synctest.Wait()
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "web", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilGone()

@@ -150,13 +150,8 @@ func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluste
 }
 
 // DeleteVolume deletes a volume that is not attached, and that no service or job names. It stays in
-// the list as deleting until its node has confirmed.
-func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match ...Tag) (cluster.Volume, error) {
-	return DeleteVolume(ctx, c, scope, ref, false, match...)
-}
-
-// DeleteVolume is like [Controller.DeleteVolume]. With purge, the data is erased at once.
-func DeleteVolume(ctx context.Context, c *Controller, scope, ref string, purge bool, match ...Tag) (cluster.Volume, error) {
+// the list as deleting until its node has confirmed. With purge, the data is erased at once.
+func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, purge bool, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		if others := len(v.Users()) - 1; others > 0 {
 			return fmt.Errorf("%w: instance %s and %d more share it; delete them or detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance), others)

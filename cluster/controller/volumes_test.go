@@ -82,11 +82,11 @@ func TestSharedVolumesAreEverywhere(t *testing.T) {
 			t.Errorf("the first was told of %+v, the second of %+v", told(first), told(second))
 		}
 
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilGone()
-		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, w.onlyVolume().ID); err != nil {
+		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, w.onlyVolume().ID, false); err != nil {
 			t.Fatal(err)
 		}
 		w.until("the volume is gone", func() bool { return w.countVolumes() == 0 })
@@ -153,7 +153,7 @@ func TestSharedVolumesOfARunningMachine(t *testing.T) {
 func TestSharedVolumesWaitForANode(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.keepDisks(cluster.StorageCeph)
-		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm"); err != nil {
+		if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm", false); err != nil {
 			t.Fatal(err)
 		}
 		w.untilGone()
@@ -167,7 +167,7 @@ func TestSharedVolumesWaitForANode(t *testing.T) {
 			return err == nil && v.State == cluster.VolumeAvailable
 		})
 		w.fake.disconnect(w.fake.order[0])
-		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, copied.ID); err != nil {
+		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, copied.ID, false); err != nil {
 			t.Fatal(err)
 		}
 		w.until("it says why it waits", func() bool {
@@ -213,7 +213,7 @@ func TestNodesWithoutCeph(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.fake.disconnect(first)
-		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "far"); err != nil {
+		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "far", false); err != nil {
 			t.Fatal(err)
 		}
 		w.until("it says why it waits", func() bool {

@@ -54,15 +54,15 @@ type source struct {
 // sources has at least one entry for each kind that is stored.
 func sources() []source {
 	all := []source{
-		{ChangeInstance, state.Instances, instanceChanges},
-		{ChangeCNCI, state.Instances, cnciChanges},
-		{ChangeNode, state.Nodes, nodeChanges},
+		{ChangeInstance, state.Instances, (*Controller).instanceChanges},
+		{ChangeCNCI, state.Instances, (*Controller).cnciChanges},
+		{ChangeNode, state.Nodes, (*Controller).nodeChanges},
 		clusterSource(ChangeTenant, state.Tenants, func(scope, id string) bool { return scope == id }),
 		// the row of a pool changes with what any tenant takes from it
 		clusterSource(ChangePool, state.Pools, nil),
 		clusterSource(ChangeToken, state.Tokens, nil),
 		clusterSource(ChangeController, state.Controllers, nil),
-		{ChangeKind(state.Users.Kind()), state.Users, userChanges},
+		{ChangeKind(state.Users.Kind()), state.Users, (*Controller).userChanges},
 	}
 	for _, noun := range state.Nouns() {
 		if noun != state.AnyOwned(state.Instances) && noun != state.AnyOwned(state.Users) {
@@ -73,7 +73,7 @@ func sources() []source {
 		serviceSource(state.Instances.Table, func(i cluster.Instance) string { return i.Service }),
 		serviceSource(state.ExternalIPs.Table, func(e cluster.ExternalIP) string { return e.Service }))
 	all = append(all, ingressSources()...)
-	return append(all, source{ChangeEvent, state.Events, eventChanges}, source{ChangeAudit, state.Audit, auditChanges})
+	return append(all, source{ChangeEvent, state.Events, (*Controller).eventChanges}, source{ChangeAudit, state.Audit, (*Controller).auditChanges})
 }
 
 // ChangeKinds lists the kinds that a watcher can ask for.
@@ -197,7 +197,7 @@ func clusterSource[T any](kind ChangeKind, table *store.Table[T], sees func(scop
 	}}
 }
 
-func instanceChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+func (c *Controller) instanceChanges(commit store.Commit, scope string) (changes []Change) {
 	sees := func(i *cluster.Instance) bool {
 		return !i.IsCNCI() && (scope == Operator || scope == i.Tenant)
 	}
@@ -214,7 +214,7 @@ func instanceChanges(_ *Controller, commit store.Commit, scope string) (changes 
 
 // userChanges include the cluster's users that have a role in the scope, and hide changes of their
 // roles elsewhere.
-func userChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+func (c *Controller) userChanges(commit store.Commit, scope string) (changes []Change) {
 	for row := range state.Users.Changes(commit) {
 		before, saw := row.Old.SeenBy(scope)
 		switch after, sees := row.New.SeenBy(scope); {
@@ -227,7 +227,7 @@ func userChanges(_ *Controller, commit store.Commit, scope string) (changes []Ch
 	return changes
 }
 
-func cnciChanges(c *Controller, commit store.Commit, scope string) (changes []Change) {
+func (c *Controller) cnciChanges(commit store.Commit, scope string) (changes []Change) {
 	r := c.store.Latest()
 	sees := func(i cluster.Instance) bool { return i.IsCNCI() && (scope == Operator || scope == i.Tenant) }
 	for row := range state.Instances.Changes(commit) {
@@ -244,7 +244,7 @@ func cnciChanges(c *Controller, commit store.Commit, scope string) (changes []Ch
 }
 
 // nodeChanges always have a Node, which is empty after a deletion: released watchers rely on it.
-func nodeChanges(c *Controller, commit store.Commit, scope string) (changes []Change) {
+func (c *Controller) nodeChanges(commit store.Commit, scope string) (changes []Change) {
 	if scope != Operator {
 		return nil
 	}
@@ -255,7 +255,7 @@ func nodeChanges(c *Controller, commit store.Commit, scope string) (changes []Ch
 	return changes
 }
 
-func eventChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+func (c *Controller) eventChanges(commit store.Commit, scope string) (changes []Change) {
 	for row := range state.Events.Changes(commit) {
 		if row.Created && (scope == Operator || scope == row.New.Tenant) {
 			for event := range row.New.All {
@@ -267,7 +267,7 @@ func eventChanges(_ *Controller, commit store.Commit, scope string) (changes []C
 }
 
 // auditChanges has only the id of the newest record that a commit adds.
-func auditChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+func (c *Controller) auditChanges(commit store.Commit, scope string) (changes []Change) {
 	for row := range state.Audit.Changes(commit) {
 		if row.Created && (scope == Operator || scope == row.New.Tenant) {
 			changes = []Change{{ID: row.Key}}

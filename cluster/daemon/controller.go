@@ -210,10 +210,9 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 		TimeScale:  e.Config.TimeScale,
 	}
 	if address != "" { // otherwise nodes cannot join streams
-		nodes := controller.NodeRequests{Controller: both.Controller}
-		both.env.Nodes, both.env.Tasks, both.env.Proxy = nodes, nodes.Task, nodes.Proxy
+		both.env.Nodes, both.env.Tasks, both.env.Proxy = both.Controller, both.Controller.RunTask, both.Controller.ConnectProxy
 		both.env.Unseal, both.env.Keys, both.env.Address = both.secrets.OpenRepository, both.secrets, address
-		both.archives = e.clusterBackups(authority, both.secrets, files, nodes.Task)
+		both.archives = e.clusterBackups(authority, both.secrets, files, both.Controller.RunTask)
 	}
 	return both, nil
 }
@@ -248,7 +247,7 @@ func (d controllerDaemon) apiServer(both halves, db *store.DB) (*apiserver.Serve
 	settings := apiserver.Config{
 		Controller:     both.Controller,
 		Secrets:        both.secrets,
-		Backups:        &backup.Manager{Store: db, Vault: both.secrets, Tasks: controller.NodeRequests{Controller: both.Controller}.Task},
+		Backups:        &backup.Manager{Store: db, Vault: both.secrets, Tasks: both.Controller.RunTask},
 		ClusterBackups: both.archives,
 		Members:        both.members,
 		Users:          users,

@@ -165,7 +165,7 @@ func (s *simulation) startAPI(ctx context.Context) error {
 	}
 	server := apiserver.New(apiserver.Config{
 		Secrets:    secrets,
-		Backups:    &backup.Manager{Store: s.store, Vault: secrets, Tasks: controller.NodeRequests{Controller: s.controller}.Task},
+		Backups:    &backup.Manager{Store: s.store, Vault: secrets, Tasks: s.controller.RunTask},
 		Users:      user.New(user.Config{Store: s.store, Vault: secrets, Logger: s.logger}),
 		Audit:      audit.New(s.store, s.logger),
 		Members:    &members.Manager{Store: s.store, Unfit: members.ErrNoLauncher},

@@ -75,7 +75,9 @@ func (u *users) act(stem string) {
 	case kind < 5 && len(u.wishes.Instances()) < maxWishes:
 		u.create(stem)
 	case kind < 7:
-		u.change("delete", cluster.WantDeleted, (*controller.Controller).DeleteInstance)
+		u.change("delete", cluster.WantDeleted, func(c *controller.Controller, ctx context.Context, scope, ref string, _ ...controller.Tag) (cluster.Instance, error) {
+			return c.DeleteInstance(ctx, scope, ref, false)
+		})
 	case kind < 9:
 		u.change("stop", cluster.WantStopped, (*controller.Controller).StopInstance)
 	case kind < 11:

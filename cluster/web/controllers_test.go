@@ -15,7 +15,7 @@ func TestPromotionAndDemotionAskFirst(t *testing.T) {
 	c := webtest.NewPromotable(t)
 	operator, second, third := c.AsOperator(), apiservertest.Machines[1], apiservertest.Machines[2]
 	row := func() cluster.Controller {
-		found, _ := state.Controllers.Get(c.Controller.Snapshot(), third)
+		found, _ := state.Controllers.Get(c.Controller.View(), third)
 		return found
 	}
 	operator.Get("/new/controller").Expect(t, http.StatusOK, "has 1 controller.", `value="`+second+`"`)

@@ -177,7 +177,7 @@ func newAPI(t testing.TB, memory *memstore.Memory, kind kind, options ...Option)
 		Members:    a.members(kind),
 		Report:     func(context.Context) cluster.ControllerReport { return cluster.ControllerReport{Version: "test"} },
 		Secrets:    a.secrets,
-		Backups:    &backup.Manager{Store: db, Vault: a.secrets, Tasks: controller.NodeRequests{Controller: service}.Task},
+		Backups:    &backup.Manager{Store: db, Vault: a.secrets, Tasks: service.RunTask},
 		Users:      a.Users,
 		Audit:      audit.New(db, nil),
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",

@@ -59,8 +59,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	a.background(func(ctx context.Context) error { return both.Run(ctx, link) })
 	a.background(link.Run)
 	env := loop.Env{Store: a.db, Logger: slog.New(slog.DiscardHandler), Site: a.Controller.Site(), Overcommit: cluster.DefaultOvercommit()}
-	nodes := controller.NodeRequests{Controller: a.Controller}
-	env.Nodes, env.Tasks = nodes, nodes.Task
+	env.Nodes, env.Tasks = a.Controller, a.Controller.RunTask
 	env.Unseal = a.secrets.OpenRepository
 	a.background(func(ctx context.Context) error { return resize.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return backup.Run(ctx, env) })

@@ -56,7 +56,7 @@ func (p Planner) try(ctx context.Context, tenant string, others int, instances [
 		fmt.Errorf("%w: the requests could not be checked in %s; send fewer at a time", cluster.ErrTooLarge, dryRunTimeout))
 	defer cancel()
 	var t trial
-	err := controller.Try(ctx, p.Controller, tenant, func(inner *controller.Trial) error {
+	err := p.Controller.Try(ctx, tenant, func(inner *controller.Trial) error {
 		t = trial{Trial: inner, planner: p, ctx: ctx, tenant: tenant}
 		steps(&t)
 		if len(t.refusals) > 0 { // waiting for deletions helps only if they may lift every refusal
