@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -27,7 +28,7 @@ func (c *Controller) AttachVolume(ctx context.Context, scope, ref, instanceRef s
 			return err
 		}
 		if !state.Ended(i.State) {
-			state.BeginHandover(v, cluster.VolumeAttaching)
+			beginHandover(v, cluster.VolumeAttaching)
 			return nil
 		}
 		if err := cmp.Or(state.Volumes.Put(tx, *v), state.CheckSharing(tx, i)); err != nil {
@@ -92,7 +93,7 @@ func detachFrom(tx store.Tx, v *cluster.Volume, instance string) error {
 		return fmt.Errorf("%w: instance %s boots from it; delete the instance; the volume is kept", cluster.ErrConflict, i.Name)
 	}
 	if !state.Ended(i.State) {
-		state.BeginHandover(v, cluster.VolumeDetaching)
+		beginHandover(v, cluster.VolumeDetaching)
 		return nil
 	}
 	empty, target := state.AwaitsCopy(*v, i), v.PlacesIn(i.ID)[0].Target
@@ -116,3 +117,10 @@ func bootVolume(r store.Reader, i cluster.Instance) string {
 
 // VolumeAttachment is an existing volume that a new instance has.
 type VolumeAttachment = state.Attachment
+
+// beginHandover begins to attach or detach a volume while its instance runs. Revisions also grow
+// with the clock, so that those of a restored store are newer than what nodes know.
+func beginHandover(v *cluster.Volume, to cluster.VolumeState) {
+	v.State, v.Reason = to, ""
+	v.Revision = max(v.Revision+1, uint64(time.Now().UnixMilli()))
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -126,7 +127,7 @@ func attachToService(tx store.Tx, service cluster.Service, row *cluster.External
 		return fmt.Errorf("service %q: %w: it is being deleted", service.Name, cluster.ErrConflict)
 	case !row.Address.Is4():
 		return fmt.Errorf("service %q: %w: services have no IPv6 address to map %s to; attach an IPv4 address", service.Name, cluster.ErrConflict, row.Address)
-	case len(state.ServiceAddresses(tx, service.ID)) >= cluster.MaxExternalIPsPerInstance:
+	case len(serviceAddresses(tx, service.ID)) >= cluster.MaxExternalIPsPerInstance:
 		return fmt.Errorf("service %q: %w: it has %d external IPs, which is the limit; detach one first", service.Name, cluster.ErrTooLarge, cluster.MaxExternalIPsPerInstance)
 	}
 	row.Service, row.Subnet, row.State, row.Reason = service.ID, service.Subnet, cluster.ExternalMapping, ""
@@ -156,7 +157,7 @@ func attach(tx store.Tx, scope, ref string, row *cluster.ExternalIP) error {
 	case instance.Retired:
 		return fmt.Errorf("instance %q: %w: it is about to be deleted; attach it to %s, which has taken over", ref, cluster.ErrConflict, state.InstanceName(tx, instance.Replacement))
 	}
-	if len(state.ExternalAddresses(tx, instance.ID)) >= cluster.MaxExternalIPsPerInstance {
+	if len(externalAddresses(tx, instance.ID)) >= cluster.MaxExternalIPsPerInstance {
 		return fmt.Errorf("instance %q: %w: it has %d external IPs, which is the limit; detach one, or attach this one to another instance",
 			ref, cluster.ErrTooLarge, cluster.MaxExternalIPsPerInstance)
 	}
@@ -237,7 +238,7 @@ func (c *Controller) ExternalIP(ctx context.Context, scope, ref string) (Externa
 
 // ExternalAddresses are the external IPs that are attached to an instance.
 func (c *Controller) ExternalAddresses(instance string) []netip.Addr {
-	return state.ExternalAddresses(c.store.Latest(), instance)
+	return externalAddresses(c.store.Latest(), instance)
 }
 
 func findExternalIP(r store.Reader, scope, ref string, match ...Tag) (cluster.ExternalIP, error) {
@@ -276,4 +277,24 @@ func describeExternalIP(r store.Reader, row cluster.ExternalIP) ExternalIP {
 		described.ServiceName, described.Internal = service.Name, service.Address
 	}
 	return described
+}
+
+// externalAddresses are the external IPs that are attached to an instance, in order.
+func externalAddresses(r store.Reader, instance string) []netip.Addr {
+	return attachedAddresses(state.ExternalIPs.By(r, state.ByInstance, instance))
+}
+
+// serviceAddresses are the external IPs that are attached to a service, in order.
+func serviceAddresses(r store.Reader, service string) []netip.Addr {
+	return attachedAddresses(state.ExternalIPs.By(r, state.ByService, service))
+}
+
+func attachedAddresses(rows iter.Seq[cluster.ExternalIP]) (addresses []netip.Addr) {
+	for e := range rows {
+		if e.Attached() {
+			addresses = append(addresses, e.Address)
+		}
+	}
+	slices.SortFunc(addresses, netip.Addr.Compare)
+	return addresses
 }

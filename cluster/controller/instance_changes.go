@@ -109,7 +109,7 @@ func startAlone(r store.Reader, i *cluster.Instance, now time.Time) error {
 	if i.Job != "" && !state.Runs(*i) {
 		return fmt.Errorf("%w: it belongs to a run of a job; start a new run with `ciao start job %s`", cluster.ErrConflict, state.JobName(r, i.Job))
 	}
-	if err := state.CheckDiskStays(r, *i); err != nil {
+	if err := checkDiskStays(r, *i); err != nil {
 		return err
 	}
 	if i.State != cluster.Failed || !state.Crowded(r, *i, i.Node) {
@@ -208,4 +208,16 @@ func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance, f
 		return nil
 	})
 	return deleted, err
+}
+
+// checkDiskStays refuses to start a stopped VM with `drain: start-first` on an evacuated node,
+// which it would then leave without its disk. Other instances with local data start in place.
+func checkDiskStays(r store.Reader, i cluster.Instance) error {
+	if i.Kind != cluster.KindVM || i.Spec.Drain != cluster.StartFirst || i.Service != "" || !state.Ended(i.State) || state.KeptData(r, i) == "" {
+		return nil
+	}
+	if n, err := state.Nodes.Get(r, i.Node); err != nil || !n.Evacuated || n.WithData || state.BoundVolume(r, i.ID) != "" {
+		return nil
+	}
+	return fmt.Errorf("%w: its disk is on a node in maintenance; start it when an operator has restored that node", cluster.ErrConflict)
 }

@@ -27,7 +27,7 @@ func (c *Controller) PublishedPorts(i cluster.Instance) []PublishedPort {
 	if err != nil {
 		return nil // it has none yet
 	}
-	return locatePorts(r, subnet, state.EndpointPorts(i, subnet.Prefix), state.ExternalAddresses(r, i.ID))
+	return locatePorts(r, subnet, state.EndpointPorts(i, subnet.Prefix), externalAddresses(r, i.ID))
 }
 
 // ServicePorts are where the ports of a service are reached, as far as it has a CNCI or external
@@ -41,12 +41,12 @@ func (c *Controller) ServicePorts(s cluster.Service) []PublishedPort {
 	if err != nil {
 		return nil // it has none yet
 	}
-	return locatePorts(r, subnet, state.ServicePorts(s), state.ServiceAddresses(r, s.ID))
+	return locatePorts(r, subnet, state.ServicePorts(s), serviceAddresses(r, s.ID))
 }
 
 // ServiceAddresses are the external IPs that are attached to a service.
 func (c *Controller) ServiceAddresses(id string) []netip.Addr {
-	return state.ServiceAddresses(c.store.Latest(), id)
+	return serviceAddresses(c.store.Latest(), id)
 }
 
 func locatePorts(r store.Reader, subnet cluster.Subnet, ports []payload.EndpointPort, external []netip.Addr) (published []PublishedPort) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -121,7 +122,7 @@ func (c *Controller) DeleteTenant(ctx context.Context, ref string, match ...Tag)
 				return err
 			}
 			if !begun {
-				event = state.TenantDeletedEvent(tx, tenant)
+				event = tenantDeletedEvent(tx, tenant)
 			}
 			if more, err = state.DeleteTenant(tx, tenant); err != nil || more {
 				return err
@@ -133,4 +134,23 @@ func (c *Controller) DeleteTenant(ctx context.Context, ref string, match ...Tag)
 		}
 	}
 	return c.SweepImages(ctx)
+}
+
+// tenantDeletedEvent tells the operator what is deleted with a tenant. Make it before the first
+// call of DeleteTenant.
+func tenantDeletedEvent(r store.Reader, tenant cluster.Tenant) cluster.Event {
+	var contents []string
+	for _, noun := range state.Nouns() {
+		switch rows := noun.Held(r, tenant.ID).Rows; {
+		case rows == 1:
+			contents = append(contents, "1 "+noun.Word())
+		case rows > 1:
+			contents = append(contents, fmt.Sprintf("%d %s", rows, cluster.Plural(noun.Word())))
+		}
+	}
+	message := "Tenant " + tenant.Name + " was deleted"
+	if len(contents) > 0 {
+		message += ", with " + strings.Join(contents, ", ")
+	}
+	return cluster.Event{Severity: cluster.Info, Reason: "TenantDeleted", Message: message + "."}
 }

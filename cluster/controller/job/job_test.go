@@ -216,7 +216,8 @@ func TestFinishedInstanceLeavesItsDataAndFreesItsNode(t *testing.T) {
 		if v := volume(); v.Instance != "" || !v.Made || v.Node != i.Node {
 			t.Errorf("the volume is %+v", v)
 		}
-		if i.ID = "another"; !state.Fits(w.db.Latest(), cluster.Overcommit{CPU: 1, Memory: 1, Disk: 1}, i) {
+		node, _ := state.Nodes.Get(w.db.Latest(), i.Node)
+		if room := state.RoomBeside(w.db.Latest(), cluster.Overcommit{CPU: 1, Memory: 1, Disk: 1}, node, ""); !i.Spec.Requirements.Resources().Fits(room) {
 			t.Error("the finished instance still fills its node")
 		}
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
@@ -63,9 +64,9 @@ func (c *change) take(s step) error {
 		if run, ok := underWay(c.job); ok && run.Number == i.Run && succeeded(i) {
 			c.run().Succeeded++
 		}
-		return errors.Join(state.Release(c.tx, i, c.now), c.save())
+		return errors.Join(releaseInstance(c.tx, i, c.now), c.save())
 	case vacate:
-		return state.Vacate(c.tx, i)
+		return releaseAddresses(c.tx, i)
 	case finish:
 		return c.finish()
 	case remove:
@@ -148,7 +149,7 @@ func (c *change) instanceName() string {
 	run := c.run()
 	with := func(suffix string) string { return c.job.Name[:min(len(c.job.Name), 63-len(suffix))] + suffix }
 	suffix := fmt.Sprintf("-%d-%d", run.Number, run.Created)
-	if state.NameInUse(c.tx, c.job.Tenant, with(suffix)) {
+	if nameInUse(c.tx, c.job.Tenant, with(suffix)) {
 		suffix += "-" + run.ID[:5]
 	}
 	return with(suffix)
@@ -251,4 +252,46 @@ func (c *change) record(event cluster.Event) error {
 	}
 	event.Tenant = c.job.Tenant
 	return state.PutEvent(c.tx, event)
+}
+
+// releaseInstance stores a job's ended instance without what the next run may need: quota, groups,
+// ports, volumes and addresses. Ephemeral volumes are deleted. The instance keeps its name and disk
+// space.
+//
+// If only the node knows whether the program has written to a new volume, the instance is deleted
+// instead, because the node says so when it confirms that.
+func releaseInstance(tx store.Tx, i cluster.Instance, now time.Time) (err error) {
+	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, i.ID)) {
+		switch {
+		case v.Made || v.Ephemeral || i.Node == "":
+		case i.ExitCode == nil:
+			state.WantDeleted(&i, now)
+			return state.Instances.Put(tx, i)
+		default:
+			v.Made = true
+			err = errors.Join(err, state.Volumes.Put(tx, v))
+		}
+	}
+	held := state.InstanceUsage(i)
+	err = errors.Join(err, state.ReleasePorts(tx, i), state.LeaveVolumes(tx, i))
+	i.Released, i.FirstPort, i.Spec.Ports = true, 0, nil
+	i.Spec.Requirements.Together, i.Spec.Requirements.Spread = "", ""
+	return errors.Join(err, state.GiveBack(tx, i.Tenant, quota.Sub(held, state.InstanceUsage(i))), releaseAddresses(tx, i))
+}
+
+// nameInUse reports whether a tenant's instance has a name, or a service has or reserves it.
+func nameInUse(r store.Reader, tenant, name string) bool {
+	_, reserved := state.ServiceOfName(r, tenant, name)
+	batch := cluster.Batch{Count: 1, Template: cluster.Instance{Tenant: tenant, Name: name}}
+	return reserved || state.TakenName(r, batch, state.PendingNames(r, tenant)) != ""
+}
+
+// releaseAddresses stores a released instance without its addresses and external IPs. On a node of
+// an older version it keeps them, because that node keeps its port.
+func releaseAddresses(tx store.Tx, i cluster.Instance) (err error) {
+	if !state.KeepsPort(tx, i) {
+		err = errors.Join(state.ReleaseAddress(tx, i), state.DetachInstanceIPs(tx, i.ID))
+		i.Addresses, i.MAC = nil, ""
+	}
+	return errors.Join(err, state.Instances.Put(tx, i))
 }

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -42,7 +43,7 @@ func (r *Reconciler) decideInstances(view store.Reader, now time.Time) {
 			if i.IsCNCI() {
 				request.Avoid = append(request.Avoid, state.TakenNodes(view, i)...)
 				if m.refusal == "" { // later attempts take any node
-					state.PreferForCNCI(view, &request, r.lone)
+					preferForCNCI(view, &request, r.lone)
 				}
 			}
 			unplaced = append(unplaced, placing{request, i.Name, i.Created})
@@ -226,4 +227,32 @@ func (r *Reconciler) readiness(view store.Reader, i cluster.Instance) (ready boo
 		return true, ""
 	}
 	return false, fmt.Sprintf("the network of its subnet %s did not become ready: %s", n.subnet.Prefix, trouble)
+}
+
+// preferForCNCI narrows a CNCI's request to the best of the ready nodes. It prefers those of the
+// newest version, and among them those that are not the machine of a lone controller, whose death
+// would leave nobody to start a stand-in. lone are its addresses.
+func preferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []netip.Addr) {
+	nodes := slices.DeleteFunc(slices.Collect(state.NodesForCNCIs(r)), func(n cluster.Node) bool {
+		return slices.Contains(request.Avoid, n.ID)
+	})
+	const balancing = cluster.FeatureHealthCommand // of the same release
+	for _, feature := range []cluster.Feature{balancing, cluster.FeatureAliases, cluster.FeatureHealthHeaders, cluster.FeatureSecurityGroups} {
+		able := slices.DeleteFunc(slices.Clone(nodes), func(n cluster.Node) bool { return !slices.Contains(n.Features, feature) })
+		if len(able) == 0 {
+			continue
+		}
+		if nodes = able; !slices.Contains(request.Features, feature) {
+			request.Features = append(request.Features, feature)
+		}
+	}
+	var controllers []string
+	for _, n := range nodes {
+		if slices.ContainsFunc(n.Underlay, func(a netip.Addr) bool { return slices.Contains(lone, a) }) {
+			controllers = append(controllers, n.ID)
+		}
+	}
+	if len(controllers) < len(nodes) {
+		request.Avoid = append(request.Avoid, controllers...)
+	}
 }

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -61,7 +63,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	}
 	r := env.Store.Latest()
 	s.service, s.members, s.now = service, membersOf(tx, service), time.Now().UTC()
-	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
+	s.secrets, s.room, s.taken = newestSecrets(r, service), roomFor(r, service), takenNumbers(r, service)
 	s.dropped, s.logs = func(to cluster.Revision) string { return ListSome(droppedVolumes(r, service, to.Spec), ", ") }, env.Nodes != nil
 	s.waiting, s.needed = waitingOf(r, service), service.Deleting && hasLeavingDependents(r, service)
 	subnet, _ := state.Subnets.Get(r, service.Subnet)
@@ -226,7 +228,7 @@ func checkRoom(env loop.Env, before, i cluster.Instance) error {
 		return err
 	}
 	grows := !i.Spec.Requirements.Resources().Fits(before.Spec.Requirements.Resources())
-	if !grows || !state.HasLocalFiles(before) || before.State == cluster.Failed || hasDataOnNode(r, before) || state.Fits(r, env.Overcommit, i) {
+	if !grows || !state.HasLocalFiles(before) || before.State == cluster.Failed || hasDataOnNode(r, before) || fitsOnNode(r, env.Overcommit, i) {
 		return nil
 	}
 	return fmt.Errorf("%w: its node has no room for the new requirements; `ciao delete instance %s` discards its files, and starts it on another", cluster.ErrNoCapacity, i.Name)
@@ -256,8 +258,29 @@ func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before clu
 		if failed && crowded {
 			return fmt.Errorf("%w: its data is on a node that has another instance of group %q; delete one of the two", cluster.ErrConflict, i.Spec.Requirements.Spread)
 		}
-	case failed, !state.HasLocalFiles(before) && !state.Fits(r, env.Overcommit, *i):
+	case failed, !state.HasLocalFiles(before) && !fitsOnNode(r, env.Overcommit, *i):
 		state.Enter(i, cluster.Pending, before.Reason, i.Changed) // its node deletes it first
 	}
 	return state.SerializeGroup(tx, *i)
+}
+
+// roomFor is how many more instances of a service the tenant's quota and the subnet hold.
+func roomFor(r store.Reader, s cluster.Service) int {
+	tenant, usage, err := state.QuotaOf(r, s.Tenant)
+	subnet, missing := state.Subnets.Get(r, s.Subnet)
+	if err != nil || missing != nil {
+		return 0
+	}
+	each := s.Current.Spec.Requirements.Resources()
+	return sort.Search(state.FreeAddresses(subnet), func(n int) bool {
+		_, err := quota.Reserve(tenant.Quota, usage, each, n+1)
+		return err != nil
+	})
+}
+
+// fitsOnNode reports whether an instance's node has room for its requirements beside the others
+// there.
+func fitsOnNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) bool {
+	node, err := state.Nodes.Get(r, i.Node)
+	return err != nil || i.Spec.Requirements.Resources().Fits(state.RoomBeside(r, overcommit, node, i.ID))
 }

@@ -273,7 +273,7 @@ func checkNotReserved(r store.Reader, batch cluster.Batch) error {
 		return nil
 	}
 	for i := range batch.Count {
-		if s, found := serviceOfName(r, batch.Template.Tenant, batch.InstanceName(i)); found {
+		if s, found := ServiceOfName(r, batch.Template.Tenant, batch.InstanceName(i)); found {
 			return cluster.NameTaken("instance", batch.InstanceName(i), "it belongs to service "+s.Name+"; choose another")
 		}
 	}

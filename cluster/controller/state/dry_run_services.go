@@ -39,7 +39,7 @@ func (d *DryRun) CheckRecreation(site Site, service cluster.Service) error {
 	if err != nil {
 		return err
 	}
-	tenant, usage, err := quotaOf(d.Tx, service.Tenant)
+	tenant, usage, err := QuotaOf(d.Tx, service.Tenant)
 	growth, unknown := site.demandOf(d.Tx, service, numbersAtCount(service))
 	if err := errors.Join(err, unknown); err != nil {
 		return err

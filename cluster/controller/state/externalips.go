@@ -11,26 +11,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// ExternalAddresses are the external IPs that are attached to an instance, in order.
-func ExternalAddresses(r store.Reader, instance string) []netip.Addr {
-	return attachedAddresses(ExternalIPs.By(r, ByInstance, instance))
-}
-
-// ServiceAddresses are the external IPs that are attached to a service, in order.
-func ServiceAddresses(r store.Reader, service string) []netip.Addr {
-	return attachedAddresses(ExternalIPs.By(r, ByService, service))
-}
-
-func attachedAddresses(rows iter.Seq[cluster.ExternalIP]) (addresses []netip.Addr) {
-	for e := range rows {
-		if e.Attached() {
-			addresses = append(addresses, e.Address)
-		}
-	}
-	slices.SortFunc(addresses, netip.Addr.Compare)
-	return addresses
-}
-
 // DetachInstanceIPs detaches the external IPs of an instance that is being removed.
 func DetachInstanceIPs(tx store.Tx, instance string) error {
 	return detach(tx, ExternalIPs.By(tx, ByInstance, instance))

@@ -25,7 +25,7 @@ func CheckRoomForLinks(r store.Reader, s cluster.Service) error {
 		return err
 	}
 	instances, links := owedAddresses(r, subnet, "")
-	if free := max(0, freeAddresses(subnet)-instances); free < links {
+	if free := max(0, FreeAddresses(subnet)-instances); free < links {
 		return fmt.Errorf("%w: subnet %s has %d free addresses, and the ingress needs %d to reach it; lower the count, or delete other instances in that subnet",
 			cluster.ErrNoCapacity, subnet.Prefix, free, links)
 	}

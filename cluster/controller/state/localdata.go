@@ -50,9 +50,9 @@ func wantedRunning(i cluster.Instance) bool {
 	return i.Desired == cluster.WantActive && !Ended(i.State)
 }
 
-// keptData is the local data for which an instance stays when its node is evacuated; empty if it
+// KeptData is the local data for which an instance stays when its node is evacuated; empty if it
 // may leave. An instance that has already begun to leave is not held back.
-func keptData(r store.Reader, i cluster.Instance) string {
+func KeptData(r store.Reader, i cluster.Instance) string {
 	if i.State == cluster.Pending || i.State == cluster.Stopping && i.Desired == cluster.WantActive {
 		return ""
 	}
@@ -84,18 +84,6 @@ func MovesWithData(r store.Reader, n cluster.Node, i cluster.Instance) bool {
 		}
 	}
 	return DataOutsideVolumes(i) != ""
-}
-
-// CheckDiskStays refuses to start a stopped VM with `drain: start-first` on an evacuated node,
-// which it would then leave without its disk. Other instances with local data start in place.
-func CheckDiskStays(r store.Reader, i cluster.Instance) error {
-	if i.Kind != cluster.KindVM || i.Spec.Drain != cluster.StartFirst || i.Service != "" || !Ended(i.State) || keptData(r, i) == "" {
-		return nil
-	}
-	if n, err := Nodes.Get(r, i.Node); err != nil || !n.Evacuated || n.WithData || BoundVolume(r, i.ID) != "" {
-		return nil
-	}
-	return fmt.Errorf("%w: its disk is on a node in maintenance; start it when an operator has restored that node", cluster.ErrConflict)
 }
 
 // LocalData lists the user data that would be lost with a node, sorted: its volumes, the local data

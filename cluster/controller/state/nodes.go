@@ -77,7 +77,7 @@ func StayOf(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) c
 			stay.Cause, stay.Volume, stay.Reason = cluster.CauseLocalData, "", fmt.Sprintf("the data of %s is being restored on this node", mover.Name)
 			return stay
 		}
-		data, volume := keptData(r, mover), BoundVolume(r, mover.ID)
+		data, volume := KeptData(r, mover), BoundVolume(r, mover.ID)
 		// The flag does not help an instance with a local volume.
 		if data != "" && volume == "" {
 			stay.Cause, stay.Volume = cluster.CauseLocalData, ""

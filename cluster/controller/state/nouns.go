@@ -34,11 +34,12 @@ var Instances = own(Noun[cluster.Instance]{
 		highInstancePorts,
 		bySecurityGroup,
 	},
-	Usage:    instanceUsage,
+	Usage:    InstanceUsage,
 	Reserved: func(r store.Reader, tenant string) store.Tally { return Batches.Tally(r, ByTenant, tenant) },
 })
 
-func instanceUsage(i cluster.Instance) cluster.Usage {
+// InstanceUsage returns what an instance takes of its tenant's quota.
+func InstanceUsage(i cluster.Instance) cluster.Usage {
 	if i.Member.HandedOver { // its service holds it
 		return cluster.Usage{}
 	}

@@ -5,53 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
-
-// BeginRestore stores a restore, and marks its targets, whose rows must exist. The caller sets
-// Tenant, Source, Instance, Parts, After and, if the source is on a node, Node.
-func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
-	r.ID, r.State, r.Created = uuid.NewString(), cluster.CopyPending, time.Now().UTC()
-	for _, part := range r.Parts {
-		if part.Role != cluster.PartVolume {
-			continue
-		}
-		v, err := Volumes.Get(tx, part.Volume)
-		if err != nil {
-			return r, err
-		}
-		if v.Restoring != "" {
-			return r, BeingRestored(tx, v.Restoring, "volume", VolumeName(v))
-		}
-		if err := CheckArrived(v.Arriving, "volume "+VolumeName(v)); err != nil {
-			return r, err
-		}
-		v.Restoring = r.ID
-		if err := Volumes.Put(tx, v); err != nil {
-			return r, err
-		}
-	}
-	if r.Instance == "" {
-		return r, Restores.Add(tx, r)
-	}
-	i, err := Instances.Get(tx, r.Instance)
-	if err != nil {
-		return r, err
-	}
-	if i.Restoring != "" {
-		return r, BeingRestored(tx, i.Restoring, "instance", i.Name)
-	}
-	if err := CheckArrived(i.Arriving, "instance "+i.Name); err != nil {
-		return r, err
-	}
-	i.Restoring = r.ID
-	return r, errors.Join(Instances.Put(tx, i), Restores.Add(tx, r))
-}
 
 // RestoreOf returns the unfinished restore of an instance's own data or of one of its volumes. Like
 // peek, it adds no operation to a transaction.

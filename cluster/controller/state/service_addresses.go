@@ -14,7 +14,7 @@ import (
 // with an id, which may be empty. Instances are created after their services, so a service is owed
 // an address for each that does not exist yet. Likewise, the ingress is owed its links.
 func spareAddresses(r store.Reader, subnet cluster.Subnet, service string) int {
-	free := freeAddresses(subnet)
+	free := FreeAddresses(subnet)
 	if free == 0 {
 		return 0
 	}
@@ -25,7 +25,7 @@ func spareAddresses(r store.Reader, subnet cluster.Subnet, service string) int {
 // AddressesForLinks is how many free addresses of a subnet the ingress may take.
 func AddressesForLinks(r store.Reader, subnet cluster.Subnet) int {
 	instances, _ := owedAddresses(r, subnet, "")
-	return max(0, freeAddresses(subnet)-instances)
+	return max(0, FreeAddresses(subnet)-instances)
 }
 
 func owedAddresses(r store.Reader, subnet cluster.Subnet, service string) (instances, links int) {
@@ -60,10 +60,10 @@ func checkSpareAddresses(r store.Reader, s cluster.Service, n int) error {
 // checkAddresses returns ErrNoCapacity if a service's subnet has fewer than n free addresses.
 func checkAddresses(r store.Reader, id string, n int) error {
 	subnet, err := Subnets.Get(r, id)
-	if err != nil || freeAddresses(subnet) >= n {
+	if err != nil || FreeAddresses(subnet) >= n {
 		return err
 	}
-	return subnetFull(subnet, freeAddresses(subnet), n)
+	return subnetFull(subnet, FreeAddresses(subnet), n)
 }
 
 func subnetFull(subnet cluster.Subnet, free, needed int) error {
@@ -112,7 +112,7 @@ func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Servic
 			wanted := min(max(needed, projectSize), ipam.Capacity(subnet.Prefix)-projectSpare) + projectSpare
 			return spareAddresses(tx, subnet, s.ID) >= max(needed, wanted)
 		}
-		return freeAddresses(subnet) >= needed && spareAddresses(tx, subnet, s.ID) >= needed+max(0, linksFor(tx, *s)-len(subnet.Links))
+		return FreeAddresses(subnet) >= needed && spareAddresses(tx, subnet, s.ID) >= needed+max(0, linksFor(tx, *s)-len(subnet.Links))
 	})
 	var subnet cluster.Subnet
 	if at >= 0 {
@@ -123,12 +123,12 @@ func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Servic
 	if err != nil {
 		return err
 	}
-	if at < 0 && freeAddresses(subnet) < needed {
+	if at < 0 && FreeAddresses(subnet) < needed {
 		return subnetsTooSmall(tenant, needed)
 	}
 	host, after, ok := ipam.AllocateLast(subnet.Prefix, subnet.Allocated)
-	if !ok || freeAddresses(subnet) < needed {
-		return subnetFull(subnet, freeAddresses(subnet), needed)
+	if !ok || FreeAddresses(subnet) < needed {
+		return subnetFull(subnet, FreeAddresses(subnet), needed)
 	}
 	subnet.Allocated = after
 	s.Subnet, s.Address = subnet.ID, cluster.HostAddress(subnet.Prefix, host)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"sort"
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -39,7 +38,7 @@ func AddService(tx store.Tx, s *cluster.Service, projectSize int) error {
 	if err != nil {
 		return NoSuch("tenant", s.Tenant)
 	}
-	if other, found := serviceOfName(tx, s.Tenant, s.Name); found {
+	if other, found := ServiceOfName(tx, s.Tenant, s.Name); found {
 		return cluster.NameTaken("service", s.Name, "it belongs to the instances of service "+other.Name+"; choose another")
 	}
 	pending := PendingNames(tx, s.Tenant)
@@ -67,7 +66,7 @@ func RemoveService(tx store.Tx, s cluster.Service) error {
 // CheckServiceFits refuses a service whose tenant or subnet cannot hold an instance of its current
 // revision for each of the numbers, or whose volumes cannot be used. It reserves nothing.
 func (s Site) CheckServiceFits(r store.Reader, service cluster.Service, numbers []int) error {
-	tenant, usage, err := quotaOf(r, service.Tenant)
+	tenant, usage, err := QuotaOf(r, service.Tenant)
 	if err != nil {
 		return err
 	}
@@ -103,27 +102,14 @@ func (s Site) demandOf(r store.Reader, service cluster.Service, numbers []int) (
 	return asked, nil
 }
 
-func quotaOf(r store.Reader, id string) (cluster.Tenant, cluster.Usage, error) {
+// QuotaOf returns a tenant and its usage.
+func QuotaOf(r store.Reader, id string) (cluster.Tenant, cluster.Usage, error) {
 	tenant, missing := Tenants.Get(r, id)
 	row, err := Usages.Get(r, id)
 	if missing != nil || err != nil {
 		return tenant, row.Usage, NoSuch("tenant", id)
 	}
 	return tenant, row.Usage, nil
-}
-
-// RoomFor is how many more instances of a service the tenant's quota and the subnet hold.
-func RoomFor(r store.Reader, s cluster.Service) int {
-	tenant, usage, err := quotaOf(r, s.Tenant)
-	subnet, missing := Subnets.Get(r, s.Subnet)
-	if err != nil || missing != nil {
-		return 0
-	}
-	each := s.Current.Spec.Requirements.Resources()
-	return sort.Search(freeAddresses(subnet), func(n int) bool {
-		_, err := quota.Reserve(tenant.Quota, usage, each, n+1)
-		return err != nil
-	})
 }
 
 // AdmitMember creates an instance of a service's current revision, with the volumes of its number.
@@ -198,12 +184,6 @@ func (s Site) ReviseMember(tx store.Tx, i cluster.Instance) error {
 		return err
 	}
 	return Instances.Update(tx, i)
-}
-
-// Fits reports whether an instance's node has room for its requirements beside the others there.
-func Fits(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) bool {
-	node, err := Nodes.Get(r, i.Node)
-	return err != nil || i.Spec.Requirements.Resources().Fits(RoomBeside(r, overcommit, node, i.ID))
 }
 
 // RoomBeside returns the capacity that a node's other instances leave for the given one.

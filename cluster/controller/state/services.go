@@ -111,8 +111,8 @@ func ServiceNamed(r store.Reader, tenant, name string) (cluster.Service, bool) {
 	return cluster.Service{}, false
 }
 
-// serviceOfName returns the service that has a name, or that reserves it for its instances.
-func serviceOfName(r store.Reader, tenant, name string) (cluster.Service, bool) {
+// ServiceOfName returns the service that has a name, or that reserves it for its instances.
+func ServiceOfName(r store.Reader, tenant, name string) (cluster.Service, bool) {
 	names := []string{name}
 	if stem := strings.TrimRight(name, "0123456789"); stem != name && strings.HasSuffix(stem, "-") {
 		names = append(names, stem[:len(stem)-1])

@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"net/netip"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -87,32 +85,7 @@ func TakenNodes(r store.Reader, cnci cluster.Instance) (nodes []string) {
 	return nodes
 }
 
-// PreferForCNCI narrows a CNCI's request to the best of the ready nodes. It prefers those of the
-// newest version, and among them those that are not the machine of a lone controller, whose death
-// would leave nobody to start a stand-in. lone are its addresses.
-func PreferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []netip.Addr) {
-	nodes := slices.DeleteFunc(slices.Collect(flagged(r, Nodes, readyForCNCIs)), func(n cluster.Node) bool {
-		return slices.Contains(request.Avoid, n.ID)
-	})
-	const balancing = cluster.FeatureHealthCommand // of the same release
-	for _, feature := range []cluster.Feature{balancing, cluster.FeatureAliases, cluster.FeatureHealthHeaders, cluster.FeatureSecurityGroups} {
-		able := slices.DeleteFunc(slices.Clone(nodes), func(n cluster.Node) bool { return !slices.Contains(n.Features, feature) })
-		if len(able) == 0 {
-			continue
-		}
-		if nodes = able; !slices.Contains(request.Features, feature) {
-			request.Features = append(request.Features, feature)
-		}
-	}
-	var controllers []string
-	for _, n := range nodes {
-		if slices.ContainsFunc(n.Underlay, func(a netip.Addr) bool { return slices.Contains(lone, a) }) {
-			controllers = append(controllers, n.ID)
-		}
-	}
-	if len(controllers) < len(nodes) {
-		request.Avoid = append(request.Avoid, controllers...)
-	}
-}
-
 var readyForCNCIs = flag("cncis", func(n cluster.Node) bool { return TakesCNCIs(n) && n.State == cluster.NodeReady })
+
+// NodesForCNCIs yields the nodes that are ready to take a CNCI.
+func NodesForCNCIs(r store.Reader) iter.Seq[cluster.Node] { return flagged(r, Nodes, readyForCNCIs) }

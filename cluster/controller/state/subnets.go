@@ -157,7 +157,8 @@ func subnetsOf(r store.Reader, tenant string) []cluster.Subnet {
 	return sorting.Sorted(Subnets.By(r, ByTenant, tenant), func(a, b cluster.Subnet) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
 }
 
-func freeAddresses(s cluster.Subnet) int { return ipam.Capacity(s.Prefix) - ipam.Used(s.Allocated) }
+// FreeAddresses counts the unassigned addresses of a subnet.
+func FreeAddresses(s cluster.Subnet) int { return ipam.Capacity(s.Prefix) - ipam.Used(s.Allocated) }
 
 // maxKey is the highest VXLAN network identifier (RFC 7348: 24 bits).
 const maxKey = 1<<24 - 1

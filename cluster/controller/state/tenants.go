@@ -3,7 +3,6 @@ package state
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -70,25 +69,6 @@ func (o *Owned[T]) removeSome(tx store.Tx, tenant string, most int) (removed int
 		}
 	}
 	return removed, nil
-}
-
-// TenantDeletedEvent tells the operator what is deleted with a tenant. Make it before the first
-// call of DeleteTenant.
-func TenantDeletedEvent(r store.Reader, tenant cluster.Tenant) cluster.Event {
-	var held []string
-	for _, noun := range nouns {
-		switch rows := noun.Held(r, tenant.ID).Rows; {
-		case rows == 1:
-			held = append(held, "1 "+noun.Word())
-		case rows > 1:
-			held = append(held, fmt.Sprintf("%d %s", rows, cluster.Plural(noun.Word())))
-		}
-	}
-	message := "Tenant " + tenant.Name + " was deleted"
-	if len(held) > 0 {
-		message += ", with " + strings.Join(held, ", ")
-	}
-	return cluster.Event{Severity: cluster.Info, Reason: "TenantDeleted", Message: message + "."}
 }
 
 // ClaimName takes a name for the row with the id owner. ErrExists: another row has it.

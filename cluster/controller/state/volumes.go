@@ -82,13 +82,6 @@ func VolumesUsage(all []cluster.Volume, n int) (usage cluster.Usage) {
 	return usage
 }
 
-// BeginHandover begins to attach or detach a volume while its instance runs. Revisions also grow
-// with the clock, so that those of a restored store are newer than what nodes know.
-func BeginHandover(v *cluster.Volume, state cluster.VolumeState) {
-	v.State, v.Reason = state, ""
-	v.Revision = max(v.Revision+1, uint64(time.Now().UnixMilli()))
-}
-
 // HandoverEvent is the event of an attach or detach that has ended; v is the volume as it is then.
 func HandoverEvent(v cluster.Volume, i cluster.Instance, attaching bool) cluster.Event {
 	name, attached := VolumeName(v), v.State == cluster.VolumeAttached && len(v.PlacesIn(i.ID)) > 0

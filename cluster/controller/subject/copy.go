@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -253,7 +255,7 @@ func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Rest
 		}
 	}
 	event := cluster.Event{Severity: cluster.Info, Tenant: c.Tenant, Instance: r.Instance, Reason: "Restoring", Message: "Restoring " + target + " from " + c.Title + "."}
-	r, err := state.BeginRestore(tx, r)
+	r, err := beginRestore(tx, r)
 	return r, errors.Join(err, state.PutEvent(tx, event))
 }
 
@@ -266,4 +268,44 @@ func SnapshotName(r store.Reader, tenant, stem string, at time.Time) string {
 			return name
 		}
 	}
+}
+
+// beginRestore stores a restore, and marks its targets, whose rows must exist. The caller sets
+// Tenant, Source, Instance, Parts, After and, if the source is on a node, Node.
+func beginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
+	r.ID, r.State, r.Created = uuid.NewString(), cluster.CopyPending, time.Now().UTC()
+	for _, part := range r.Parts {
+		if part.Role != cluster.PartVolume {
+			continue
+		}
+		v, err := state.Volumes.Get(tx, part.Volume)
+		if err != nil {
+			return r, err
+		}
+		if v.Restoring != "" {
+			return r, state.BeingRestored(tx, v.Restoring, "volume", state.VolumeName(v))
+		}
+		if err := state.CheckArrived(v.Arriving, "volume "+state.VolumeName(v)); err != nil {
+			return r, err
+		}
+		v.Restoring = r.ID
+		if err := state.Volumes.Put(tx, v); err != nil {
+			return r, err
+		}
+	}
+	if r.Instance == "" {
+		return r, state.Restores.Add(tx, r)
+	}
+	i, err := state.Instances.Get(tx, r.Instance)
+	if err != nil {
+		return r, err
+	}
+	if i.Restoring != "" {
+		return r, state.BeingRestored(tx, i.Restoring, "instance", i.Name)
+	}
+	if err := state.CheckArrived(i.Arriving, "instance "+i.Name); err != nil {
+		return r, err
+	}
+	i.Restoring = r.ID
+	return r, errors.Join(state.Instances.Put(tx, i), state.Restores.Add(tx, r))
 }
