@@ -50,7 +50,7 @@ type Move struct {
 	Withdrawn  bool        `json:"withdrawn,omitempty"`  // that evacuation has cancelled it
 	Live       bool        `json:"live,omitempty"`       // no instance stops
 	Chosen     bool        `json:"chosen,omitempty"`     // the cluster chose To, and may choose again
-	Refused    []string    `json:"refused,omitempty"`    // ids of chosen nodes that refused the cargo
+	Refused    []string    `json:"refused,omitempty"`    // ids of chosen nodes that refused the move
 
 	Phase    MovePhase    `json:"phase"`
 	Reason   string       `json:"reason,omitempty"`

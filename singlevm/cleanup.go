@@ -121,13 +121,13 @@ func (s *Setup) remains(id string, n node) install.Remains {
 // cleanNode removes a node's containers and networks.
 func (s *Setup) cleanNode(ctx context.Context, id string, n node) error {
 	return s.remains(id, n).Containers(ctx, func(containers *container.Driver) error {
-		return s.forestall(ctx, containers, launcher.InstancesDirectory(n.directory()))
+		return s.awaitPendingCreates(ctx, containers, launcher.InstancesDirectory(n.directory()))
 	})
 }
 
-// forestall waits until the engine has created what a killed launcher asked for, so that it can be
-// removed.
-func (s *Setup) forestall(ctx context.Context, containers *container.Driver, directory string) error {
+// awaitPendingCreates waits until the engine has created what a killed launcher asked for, so that
+// it can be removed.
+func (s *Setup) awaitPendingCreates(ctx context.Context, containers *container.Driver, directory string) error {
 	if _, err := s.engine.ImageInspect(ctx, busyboxImage); err != nil {
 		if errdefs.IsNotFound(err) {
 			return nil // setup did not come to the launcher
@@ -144,7 +144,7 @@ func (s *Setup) forestall(ctx context.Context, containers *container.Driver, dir
 			instances = append(instances, entry.Name())
 		}
 	}
-	return containers.Forestall(ctx, busyboxImage, instances)
+	return containers.AwaitPendingCreates(ctx, busyboxImage, instances)
 }
 
 // removeSockets removes the sockets and hooks by which the engine calls launchers, also those of

@@ -90,7 +90,7 @@ func (s *mover) lastMove() api.Move {
 	return slices.MaxFunc(all, func(a, b api.Move) int { return a.Created.Compare(b.Created) })
 }
 
-// move runs `ciao move --wait`, and checks that the cargo is on the target and nowhere else.
+// move runs `ciao move --wait`, and checks that the moveSet is on the target and nowhere else.
 func (s *mover) move(args ...string) api.Move {
 	s.Helper()
 	s.operate(slices.Concat([]string{"move"}, args, []string{"--wait", "--tenant", "blue"})...)
@@ -124,7 +124,7 @@ func (s *mover) moveOn(name string, flags ...string) api.Move {
 	return m
 }
 
-// collected waits until only one node has the cargo of an ended move, and none has a staged copy.
+// collected waits until only one node has the moveSet of an ended move, and none has a staged copy.
 func (s *mover) collected(m api.Move) {
 	s.Helper()
 	owner := m.From
@@ -144,8 +144,8 @@ func (s *mover) collected(m api.Move) {
 			if id == owner {
 				continue
 			}
-			for _, cargo := range slices.Concat(m.Instances, m.Volumes, m.Snapshots) {
-				left = slices.Concat(left, glob("*/"+cargo), glob("volumes/.snapshots/"+cargo), glob("volumes/.waiting/"+cargo))
+			for _, moveSet := range slices.Concat(m.Instances, m.Volumes, m.Snapshots) {
+				left = slices.Concat(left, glob("*/"+moveSet), glob("volumes/.snapshots/"+moveSet), glob("volumes/.waiting/"+moveSet))
 			}
 			for _, instance := range m.Instances {
 				if s.container(api.Instance{ID: instance, Node: id}) != "" {

@@ -11,7 +11,7 @@ import (
 
 // metrics serves what the controller counted, in the format of Prometheus, to operators.
 func (s *Server) metrics() http.Handler {
-	return metrics.Handler(s.reportCounters, s.reportStore, s.reportControllers, s.reportHoldings, s.reportServices, s.reportBackups, s.reportMoves, s.reportHostCertificates)
+	return metrics.Handler(s.reportCounters, s.reportStore, s.reportControllers, s.reportCensus, s.reportServices, s.reportBackups, s.reportMoves, s.reportHostCertificates)
 }
 
 // reportCounters reports what the controller itself did.
@@ -67,9 +67,9 @@ func (s *Server) reportNodes(r metrics.Report, nodes []cluster.Node) {
 	}
 }
 
-// reportHoldings reports what there is in the cluster, and what of that does not work.
-func (s *Server) reportHoldings(r metrics.Report) {
-	now := s.config.Controller.Holdings()
+// reportCensus reports what there is in the cluster, and what of that does not work.
+func (s *Server) reportCensus(r metrics.Report) {
+	now := s.config.Controller.Census()
 	s.reportNodes(r, now.Nodes)
 	instances := r.Gauge("ciao_controller_instances", "Instances, by kind and state.", "kind", "state")
 	for group, n := range now.Instances {

@@ -52,7 +52,7 @@ func (c *Client) FollowEvents(ctx context.Context, filter EventFilter) iter.Seq2
 	}
 }
 
-// following remembers what has been yielded of the events that there still are.
+// following tracks which retained events were delivered.
 type following struct {
 	client *Client
 	filter EventFilter

@@ -60,9 +60,9 @@ func anyLeaving(r store.Reader, scope string) bool {
 		anyRow(r, state.Volumes, scope, func(v cluster.Volume) bool { return v.State == cluster.VolumeDeleting })
 }
 
-func anyRow[T any](r store.Reader, table *state.Owned[T], scope string, holds func(T) bool) bool {
+func anyRow[T any](r store.Reader, table *state.Owned[T], scope string, matches func(T) bool) bool {
 	for row := range scoped(r, table, scope) {
-		if holds(row) {
+		if matches(row) {
 			return true
 		}
 	}

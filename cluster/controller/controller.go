@@ -35,7 +35,7 @@ type Config struct {
 	// Overcommit is the cluster's; zero is cluster.DefaultOvercommit.
 	Overcommit cluster.Overcommit
 	// SharedPorts says that published ports are ports of the machines, because CNCIs have no
-	// addresses of their own. It must be the reconciler's, too.
+	// addresses of their own. It must match the reconciler's setting.
 	SharedPorts bool
 	// Address is where nodes reach this controller's API, host:port; without it there are neither
 	// logs nor commands.

@@ -184,7 +184,7 @@ func TestFailoverWaitsForANode(t *testing.T) {
 	inFailoverWorld(t, 1, func(w failoverWorld) {
 		w.fake.disconnect(w.first.Node)
 		time.Sleep(5 * time.Minute)
-		if why := w.c.Outage(w.web); !strings.Contains(why, "no other network node") || w.told("GatewayLost") != 1 || w.c.Holdings().Outages != 1 {
+		if why := w.c.Outage(w.web); !strings.Contains(why, "no other network node") || w.told("GatewayLost") != 1 || w.c.Census().Outages != 1 {
 			t.Errorf("the outage is %q, with %d events", why, w.told("GatewayLost"))
 		}
 		w.untilServedBy(w.fake.addNode(3))

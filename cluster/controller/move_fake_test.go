@@ -204,8 +204,8 @@ func (m *fakeMovers) apply(node *fakeNode, step task.Move) (result task.Result, 
 			return result, errNoSession
 		}
 		m.records[key] = newMoveRecord(step)
-		result.Live = !step.Options.Restart && len(step.Cargo.Instances) > 0 &&
-			!slices.ContainsFunc(step.Cargo.Instances, func(i task.MovingInstance) bool { return i.Start.Kind != cluster.KindVM || !i.Running })
+		result.Live = !step.Options.Restart && len(step.MoveSet.Instances) > 0 &&
+			!slices.ContainsFunc(step.MoveSet.Instances, func(i task.MovingInstance) bool { return i.Start.Kind != cluster.KindVM || !i.Running })
 	case task.MoveCopy, task.MoveFinish:
 		if r == nil || !r.session {
 			return result, errNoSession
@@ -236,10 +236,10 @@ func (m *fakeMovers) apply(node *fakeNode, step task.Move) (result task.Result, 
 
 func newMoveRecord(step task.Move) *moveRecord {
 	r := &moveRecord{Attempt: task.Attempt{ID: step.Attempt, From: step.Ticket.From, To: step.Ticket.To}, ticket: step.Ticket, session: true}
-	for _, i := range step.Cargo.Instances {
+	for _, i := range step.MoveSet.Instances {
 		r.Instances = append(r.Instances, i.Start.Instance)
 	}
-	for _, part := range step.Cargo.Volumes {
+	for _, part := range step.MoveSet.Volumes {
 		r.Volumes = append(r.Volumes, part.Volume)
 	}
 	return r

@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Quota is what a tenant may hold and holds.
+// Quota is a tenant's limits and usage.
 func (c *Controller) Quota(ctx context.Context, scope, ref string) (limits cluster.Quota, usage cluster.Usage, err error) {
 	err = c.view(ctx, func(r store.Reader) error {
 		tenant, err := findTenant(r, scope, ref)

@@ -141,7 +141,7 @@ func (c *Controller) DeleteTenant(ctx context.Context, ref string, match ...Tag)
 func tenantDeletedEvent(r store.Reader, tenant cluster.Tenant) cluster.Event {
 	var contents []string
 	for _, noun := range state.Nouns() {
-		switch rows := noun.Held(r, tenant.ID).Rows; {
+		switch rows := noun.Stored(r, tenant.ID).Rows; {
 		case rows == 1:
 			contents = append(contents, "1 "+noun.Word())
 		case rows > 1:

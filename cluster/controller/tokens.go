@@ -46,7 +46,7 @@ func (c *Controller) CreateToken(ctx context.Context, validFor time.Duration) (t
 	})
 }
 
-// forgetTokens removes tokens that had expired by then, as many as one transaction holds.
+// forgetTokens removes tokens that had expired by then, as many as one transaction allows.
 func forgetTokens(tx store.Tx, then time.Time) error {
 	const most = 50
 	var old []string

@@ -44,7 +44,7 @@ func TestMoveRefusesAnotherImage(t *testing.T) {
 	j := newJourney(t, cluster.KindContainer)
 	j.to.engine.image.Store("newer")
 	j.isRefused("another version of image", cluster.CauseNoNode)
-	j.attempt.Cargo.Instances[0].Start.Spec.Pull = cluster.PullAlways
+	j.attempt.MoveSet.Instances[0].Start.Spec.Pull = cluster.PullAlways
 	j.seal()
 }
 

@@ -254,16 +254,16 @@ func (j *journey) plan() {
 	j.attempt = task.Move{
 		Attempt: uuid.NewString(),
 		Ticket:  task.Ticket{From: j.from.id.String(), To: j.to.id.String(), Secret: rand.Text()},
-		Cargo:   task.Cargo{Instances: []task.MovingInstance{{Start: next, Running: true}}},
+		MoveSet: task.MoveSet{Instances: []task.MovingInstance{{Start: next, Running: true}}},
 		Options: cluster.MoveOptions{MaxPause: cluster.Duration(patience)},
 		Tokens:  map[string]uint64{},
 	}
 	for _, v := range j.start.Volumes {
-		j.attempt.Cargo.Volumes = append(j.attempt.Cargo.Volumes, cluster.Part{Role: cluster.PartVolume, Volume: v.ID, Content: v.Content})
+		j.attempt.MoveSet.Volumes = append(j.attempt.MoveSet.Volumes, cluster.Part{Role: cluster.PartVolume, Volume: v.ID, Content: v.Content})
 		j.attempt.Tokens[v.ID] = next.Generation
 	}
 	if j.snapshot != "" {
-		j.attempt.Cargo.Snapshots = []task.MovingSnapshot{{ID: j.snapshot}}
+		j.attempt.MoveSet.Snapshots = []task.MovingSnapshot{{ID: j.snapshot}}
 	}
 }
 
@@ -426,7 +426,7 @@ func TestMoveBackReplacesAStaleCopy(t *testing.T) {
 
 func TestTargetRefusesBeforeAnythingStops(t *testing.T) {
 	j := newJourney(t, cluster.KindContainer)
-	j.attempt.Cargo.Instances[0].Start.Spec.Requirements.MemoryMiB = 1 << 30
+	j.attempt.MoveSet.Instances[0].Start.Spec.Requirements.MemoryMiB = 1 << 30
 	j.steps(task.MoveExpect)
 	if _, err := j.step(task.MoveBegin); !errors.Is(err, cluster.ErrNoCapacity) {
 		t.Errorf("without memory: %v", err)

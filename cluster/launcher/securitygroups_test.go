@@ -66,7 +66,7 @@ func TestNoPortWithoutThePolicy(t *testing.T) {
 	}
 	port, _ := db.port()
 	f.adopt(port)
-	image, err := network.NodeImage(network.Site{}, f.wanted())
+	image, err := network.DesiredNodeState(network.Site{}, f.wanted())
 	require.NoError(t, err)
 	for _, set := range image.Tables[network.TableID{Family: "bridge", Name: network.TableName}].Sets {
 		if len(set.Elements) > 0 {

@@ -44,7 +44,7 @@ func gateway(id, subnet string) network.Port {
 
 func nodeImage(t *testing.T, subnets []network.Subnet, ports ...network.Port) network.Image {
 	t.Helper()
-	image, err := network.NodeImage(site, network.Node{Subnets: subnets, Ports: ports})
+	image, err := network.DesiredNodeState(site, network.Node{Subnets: subnets, Ports: ports})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestPlanMovesTheUnderlay(t *testing.T) {
 	have := nodeImage(t, []network.Subnet{subnet("red", 1)})
 	moved := site
 	moved.Underlay = netip.MustParsePrefix("198.51.100.61/24")
-	wanted, err := network.NodeImage(moved, network.Node{Subnets: []network.Subnet{subnet("red", 1)}})
+	wanted, err := network.DesiredNodeState(moved, network.Node{Subnets: []network.Subnet{subnet("red", 1)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func with6(s network.Subnet, prefix, gateway string) network.Node {
 	return network.Node{Subnets: []network.Subnet{s}}
 }
 
-func TestNodeImageRefuses(t *testing.T) {
+func TestDesiredNodeStateRefuses(t *testing.T) {
 	red := subnet("red", 1)
 	for _, c := range []struct {
 		name   string
@@ -242,7 +242,7 @@ func TestNodeImageRefuses(t *testing.T) {
 		{"two ports of one instance", network.Node{Subnets: []network.Subnet{red}, Ports: []network.Port{port("a", "red", "172.16.0.2"), port("a", "red", "172.16.0.3")}}, "ports[1].instance"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := network.NodeImage(site, c.wanted)
+			_, err := network.DesiredNodeState(site, c.wanted)
 			if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), c.path) {
 				t.Errorf("error %v, want one of class invalid at %s", err, c.path)
 			}
@@ -252,9 +252,9 @@ func TestNodeImageRefuses(t *testing.T) {
 
 // What is published on an external address goes before the address as a whole: the first rule that
 // fits decides.
-func TestCNCIImagePublishesPorts(t *testing.T) {
+func TestDesiredCNCIStatePublishesPorts(t *testing.T) {
 	at := func(text string) netip.Addr { return netip.MustParseAddr(text) }
-	image, err := network.CNCIImage(site, network.CNCI{
+	image, err := network.DesiredCNCIState(site, network.CNCI{
 		Subnet: subnet("red", 1), Domain: "red.ciao",
 		Endpoints: []network.Endpoint{
 			{Name: "a", MAC: "02:00:ac:10:00:02", Addresses: []netip.Addr{at("172.16.0.2")}, LoginPort: 33002,
@@ -289,7 +289,7 @@ func TestCNCIImagePublishesPorts(t *testing.T) {
 	}
 }
 
-func TestCNCIImageRefuses(t *testing.T) {
+func TestDesiredCNCIStateRefuses(t *testing.T) {
 	host := func(name, mac, address string) network.CNCI {
 		red := with6(subnet("red", 1), "fd3e:9a4c:7100:1::/64", "fd3e:9a4c:7100:1::1").Subnets[0]
 		return network.CNCI{Subnet: red, Domain: "red.ciao",
@@ -317,7 +317,7 @@ func TestCNCIImageRefuses(t *testing.T) {
 		{"no MAC", host("a", "", "172.16.0.2"), "hosts[0].mac"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := network.CNCIImage(site, c.wanted)
+			_, err := network.DesiredCNCIState(site, c.wanted)
 			if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), c.path) {
 				t.Errorf("error %v, want one of class invalid at %s", err, c.path)
 			}

@@ -31,9 +31,9 @@ type Site struct {
 	Machine bool
 }
 
-// NodeImage is what a node's namespace should contain. The error, of class cluster.ErrInvalid,
-// lists all contradictions.
-func NodeImage(site Site, wanted Node) (Image, error) {
+// DesiredNodeState returns what a node's namespace should contain. The error, of class
+// cluster.ErrInvalid, lists all contradictions.
+func DesiredNodeState(site Site, wanted Node) (Image, error) {
 	if err := wanted.Check(); err != nil {
 		return Image{}, err
 	}
@@ -67,8 +67,8 @@ func NodeImage(site Site, wanted Node) (Image, error) {
 	return image, nil
 }
 
-// CNCIImage is what a CNCI's namespace should contain.
-func CNCIImage(site Site, wanted CNCI) (Image, error) {
+// DesiredCNCIState returns what a CNCI's namespace should contain.
+func DesiredCNCIState(site Site, wanted CNCI) (Image, error) {
 	var problems cluster.Problems
 	checkSubnet(&problems, "subnet", wanted.Subnet)
 	for i, prefix := range wanted.Blocked {

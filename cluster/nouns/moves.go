@@ -25,7 +25,7 @@ var Moves = Noun[api.Move]{
 	Values: map[string]func(api.Move) string{
 		"from node":  func(m api.Move) string { return m.From },
 		"to node":    func(m api.Move) string { return m.To },
-		"includes":   cargo,
+		"includes":   moveSet,
 		"live":       func(m api.Move) string { return Yes(m.Live) },
 		"evacuation": func(m api.Move) string { return Yes(m.Evacuation) },
 		"bandwidth": func(m api.Move) string {
@@ -88,8 +88,8 @@ func ParsePause(text string) (pause cluster.Duration, err error) {
 	return pause, nil
 }
 
-// cargo lists everything that a move takes.
-func cargo(m api.Move) string {
+// moveSet lists everything that a move takes.
+func moveSet(m api.Move) string {
 	var parts []string
 	for _, id := range m.Instances {
 		parts = append(parts, "instance "+id)

@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 )
 
-// addresses hands out addresses of an underlay that is not there.
+// addresses hands out addresses of a simulated underlay.
 type addresses struct{ last atomic.Uint32 }
 
 func (a *addresses) next() netip.Addr {
@@ -21,7 +21,7 @@ func (a *addresses) next() netip.Addr {
 // mtu of a tenant's port on an Ethernet underlay.
 const mtu = 1500 - network.Overhead
 
-// nodeNetwork is a node's network that takes everything and applies nothing.
+// nodeNetwork simulates a node's network. It accepts any configuration.
 type nodeNetwork struct{ underlay netip.Addr }
 
 // Apply implements network.NodeNetwork.
@@ -32,7 +32,7 @@ func (n *nodeNetwork) Apply(context.Context, network.Node) (network.NodeFacts, e
 // Remove implements network.NodeNetwork.
 func (n *nodeNetwork) Remove(context.Context) error { return nil }
 
-// cnciNetwork is a CNCI's, alike.
+// cnciNetwork simulates a CNCI's network.
 type cnciNetwork struct{ facts network.CNCIFacts }
 
 // Apply implements network.CNCINetwork.

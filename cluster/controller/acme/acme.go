@@ -139,7 +139,7 @@ func (m *manager) publishConfig(ctx context.Context) error {
 	})
 }
 
-// apply writes as much of a plan as one transaction holds. The commit causes the next round, which
+// apply writes as much of a plan as one transaction allows. The commit causes the next round, which
 // plans the rest. Orders come last, because they need their certificates' rows.
 func (m *manager) apply(tx store.Tx, s situation, next *steps) (started []*attempt, err error) {
 	write := func(do func() error) {

@@ -127,8 +127,8 @@ func (l *Log) trim(ctx context.Context) error {
 
 // surplus returns the ids of up to limit records that are not to be kept.
 func surplus(r store.Reader, limit int) (ids []string) {
-	for group, held := range state.Audit.Tallies(r, state.ByAuditGroup) {
-		left := int(held.Rows)
+	for group, used := range state.Audit.Tallies(r, state.ByAuditGroup) {
+		left := int(used.Rows)
 		for record := range state.Audit.By(r, state.ByAuditGroup, group) {
 			if len(ids) == limit {
 				return ids

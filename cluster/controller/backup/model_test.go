@@ -208,7 +208,7 @@ func (m *model) checkRun(run cluster.BackupRun) {
 		copies := 0
 		for _, b := range m.rows {
 			m.check(!unfinished(b), "run %d ended before backup %s", run.Number, b.Name)
-			if b.Run == run.Number && b.Manifest != "" && holds(b, v.ID) {
+			if b.Run == run.Number && b.Manifest != "" && containsVolume(b, v.ID) {
 				copies++
 			}
 		}

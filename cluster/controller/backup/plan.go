@@ -291,9 +291,9 @@ func Abridge(lines []string) []string {
 	return append(lines[:maxMissed:maxMissed], fmt.Sprintf("and %d more", len(lines)-maxMissed))
 }
 
-func (s situation) where(holds func(cluster.Backup) bool) (found []cluster.Backup) {
+func (s situation) where(matches func(cluster.Backup) bool) (found []cluster.Backup) {
 	for _, b := range s.backups {
-		if holds(b) {
+		if matches(b) {
 			found = append(found, b)
 		}
 	}

@@ -116,7 +116,7 @@ func TestOneRowWritesToAnAddress(t *testing.T) {
 		_, err = w.Update(w.t.Context(), blue, "copy", Settings{}, true, anyVersion)
 		w.refused(err, cluster.ErrConflict, "another owner")
 		copies := slices.Collect(state.Backups.By(w.Store.Latest(), state.ByRepository, r.ID))
-		if len(copies) != 1 || copies[0].Tenant != blue || has(copies[0].Subject.Volumes, data.ID) || holds(copies[0], data.ID) {
+		if len(copies) != 1 || copies[0].Tenant != blue || has(copies[0].Subject.Volumes, data.ID) || containsVolume(copies[0], data.ID) {
 			t.Fatalf("the other tenant's index: %+v", copies)
 		}
 		w.expect("volume data: data")
@@ -191,7 +191,7 @@ func TestManifestsAreValidated(t *testing.T) {
 	if text, _ := json.Marshal(b); bytes.Contains(text, []byte(blue)) || bytes.Contains(text, []byte("aaaaaaaa-")) || bytes.Contains(text, []byte(`"node"`)) {
 		t.Errorf("it keeps what belongs to another tenant or cluster: %s", text)
 	}
-	if v := b.Subject.Volumes[0]; !holds(b, v.ID) || len(v.PlacesIn(b.Subject.Instance.ID)) != 1 {
+	if v := b.Subject.Volumes[0]; !containsVolume(b, v.ID) || len(v.PlacesIn(b.Subject.Instance.ID)) != 1 {
 		t.Errorf("the new ids do not match: %+v", b)
 	}
 	for says, edit := range map[string]func(*task.Manifest){

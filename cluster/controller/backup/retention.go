@@ -87,7 +87,7 @@ func seriesOf(b cluster.Backup) (series []string) {
 		series = append(series, instanceSeries(*i))
 	}
 	for _, v := range b.Subject.Volumes {
-		if holds(b, v.ID) {
+		if containsVolume(b, v.ID) {
 			series = append(series, volumeSeries(v))
 		}
 	}

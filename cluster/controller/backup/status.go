@@ -60,8 +60,8 @@ type Health struct {
 
 // Health counts the repositories of all owners.
 func (m *Manager) Health() (h Health) {
-	count := func(n *int, holds bool) {
-		if holds {
+	count := func(n *int, matches bool) {
+		if matches {
 			*n++
 		}
 	}
@@ -91,7 +91,7 @@ func (m *Manager) BackedUp(v cluster.Volume) (newest time.Time) {
 func usableBackups(r store.Reader, v cluster.Volume) iter.Seq[cluster.Backup] {
 	return func(yield func(cluster.Backup) bool) {
 		for b := range state.Backups.By(r, state.ByOriginal, v.ID) {
-			if b.State != cluster.CopyReady || b.Tenant != v.Tenant || !holds(b, v.ID) {
+			if b.State != cluster.CopyReady || b.Tenant != v.Tenant || !containsVolume(b, v.ID) {
 				continue
 			}
 			if repository, _ := state.Repositories.Get(r, b.Repository); repository.Damage == "" && !yield(b) {

@@ -64,9 +64,9 @@ func has(volumes []cluster.Volume, id string) bool {
 	return slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.ID == id })
 }
 
-// holds reports whether a backup contains, or will contain, a volume's data. Subject cannot answer
-// that, because it lists all volumes of the instance.
-func holds(b cluster.Backup, volume string) bool {
+// containsVolume reports whether a backup contains, or will contain, a volume's data. Subject
+// cannot answer that, because it lists all volumes of the instance.
+func containsVolume(b cluster.Backup, volume string) bool {
 	return slices.ContainsFunc(b.Parts, func(p cluster.Part) bool { return p.Volume == volume })
 }
 

@@ -51,7 +51,7 @@ func (m *Manager) checkShared(ctx context.Context, directory string) (err error)
 // to restore data from.
 func (m *Manager) CheckMounts(ctx context.Context) error {
 	view := m.Store.Latest()
-	if restoration, _ := state.LastRestoration(view); !restoration.Held {
+	if restoration, _ := state.LastRestoration(view); !restoration.Relocated {
 		return nil
 	}
 	needed := map[string]bool{}

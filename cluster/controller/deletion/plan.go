@@ -94,7 +94,7 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 		limits[a.Name] = a.Limit
 	}
 	sorting.Sort(all, newestFirst)
-	held := state.Deletions.Held(r, id)
+	used := state.Deletions.Stored(r, id)
 	var superseded, purgeable []cluster.Deletion
 	var dataMiB, awaitedMiB int64
 	for n, d := range all {
@@ -112,15 +112,15 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 	for _, d := range slices.Backward(slices.Concat(superseded, purgeable)) {
 		why := "the tenant's deleted data exceeds what its quota disk_mib allows"
 		switch {
-		case !limits["stored_deletions"].Allows(held.Rows):
+		case !limits["stored_deletions"].Allows(used.Rows):
 			why = "the tenant has reached its quota stored_deletions"
-		case !limits["stored_deletions_mib"].Allows((held.Bytes + 1<<20 - 1) >> 20):
+		case !limits["stored_deletions_mib"].Allows((used.Bytes + 1<<20 - 1) >> 20):
 			why = "the tenant has reached its quota stored_deletions_mib"
 		case d.Superseded, tenant.Quota.DiskMiB.Allows((dataMiB + dataAllowance - 1) / dataAllowance):
 			return steps
 		}
 		row, _ := json.Marshal(d) // it was read from JSON
-		held.Rows, held.Bytes, dataMiB = held.Rows-1, held.Bytes-int64(len(row)), dataMiB-weightMiB(d)
+		used.Rows, used.Bytes, dataMiB = used.Rows-1, used.Bytes-int64(len(row)), dataMiB-weightMiB(d)
 		steps = append(steps, step{id: d.ID, why: why})
 	}
 	return steps

@@ -6,7 +6,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Update is an unfinished update of a service that one of its instances holds up.
+// Update is an unfinished update of a service that one of its instances blocks.
 type Update struct {
 	State      cluster.RolloutState
 	Deadline   time.Time // zero if the update has stopped

@@ -11,14 +11,14 @@ import (
 // store settle`. Until then no job runs, no service deadline passes, and no data is copied or
 // erased.
 func OnceSettled(ctx context.Context, env Env, run Func) error {
-	held := func() bool {
+	relocated := func() bool {
 		restoration, _ := state.LastRestoration(env.Store.Latest())
-		return restoration.Held
+		return restoration.Relocated
 	}
-	if held() {
+	if relocated() {
 		watching, stop := context.WithCancel(ctx)
 		for range env.Store.Watch(watching, store.WatchOptions{Buffer: 1, Tables: []string{state.Restorations.Name()}}) {
-			if !held() {
+			if !relocated() {
 				break
 			}
 		}
@@ -27,7 +27,7 @@ func OnceSettled(ctx context.Context, env Env, run Func) error {
 	switch {
 	case ctx.Err() != nil:
 		return nil
-	case held():
+	case relocated():
 		return errClosed
 	}
 	return run(ctx, env)

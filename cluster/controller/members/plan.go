@@ -165,7 +165,8 @@ func (p *planner) followProbe(e *entry) {
 	switch {
 	case o.steady:
 		e.Down, e.Report = time.Time{}, o.report
-		// A certificate stays valid after its file is deleted or replaced, so keep earlier identities.
+		// A certificate stays valid after its file is deleted or replaced, so keep earlier
+		// identities.
 		e.Report.Identities = slices.Clone(o.report.Identities)
 		for _, id := range before.Report.Identities {
 			if !slices.Contains(e.Report.Identities, id) && len(e.Report.Identities) < maxListed {
@@ -244,7 +245,7 @@ func (p *planner) removeStray(all roster, strays []Member) step {
 			return step{action: removeMember, member: m.ID}
 		}
 	}
-	if voters := all.where(isVoter); voters.holdsQuorum(len(voters) + len(strays) - 1) {
+	if voters := all.where(isVoter); voters.hasQuorum(len(voters) + len(strays) - 1) {
 		return step{action: removeMember, member: strays[0].ID}
 	}
 	return step{}

@@ -87,8 +87,8 @@ func (r roster) nextVoter() (entry, bool) {
 	return ready[0], true
 }
 
-// holdsQuorum reports whether one of the voters can lead a majority of a store with total voters.
-func (r roster) holdsQuorum(total int) bool {
+// hasQuorum reports whether one of the voters can lead a majority of a store with total voters.
+func (r roster) hasQuorum(total int) bool {
 	running := r.where(runs)
 	return running.has(canLead, func(leader entry) bool {
 		return len(running.where(func(e entry) bool { return gap(leader, e) == "" })) >= majority(total)
@@ -100,7 +100,7 @@ func (r roster) holdsQuorum(total int) bool {
 func (r roster) costsQuorum() string {
 	running := r.where(runs)
 	switch {
-	case r.holdsQuorum(len(r)):
+	case r.hasQuorum(len(r)):
 		return ""
 	case len(running) < majority(len(r)):
 		return fmt.Sprintf("only %d of the %d remaining voters would be up, which is no quorum; first bring back or demote %s",

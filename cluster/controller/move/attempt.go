@@ -99,9 +99,9 @@ func (w worker) obstacleOf(r store.Reader, m cluster.Move) obstacle {
 // session is one attempt, up to its commit.
 type session struct {
 	worker
-	move  cluster.Move // as last stored
-	cargo cargo        // as the nodes know it
-	sent  task.Cargo
+	move cluster.Move // as last stored
+	set  moveSet      // as the nodes know it
+	sent task.MoveSet
 }
 
 // open gives a move its attempt, or ends it if it has become impossible. It does neither if an
@@ -110,28 +110,28 @@ func (s *session) open(tx store.Tx, m *cluster.Move) (err error) {
 	if s.obstacleOf(tx, *m).reason != "" {
 		return nil
 	}
-	s.cargo, err = gather(tx, m.Subject, m.ID)
+	s.set, err = gather(tx, m.Subject, m.ID)
 	switch {
 	case err != nil:
-	case s.cargo.from != m.From:
+	case s.set.from != m.From:
 		err = fmt.Errorf("%s has left node %s meanwhile", m.Name, nodeName(tx, m.From))
 	default:
 		if err = checkSource(tx, m.From); err == nil {
-			m.To, err = newTargets(tx, s.Overcommit, s.cargo, m.ID).resolve(*m)
+			m.To, err = newTargets(tx, s.Overcommit, s.set, m.ID).resolve(*m)
 		}
 	}
 	if err != nil {
 		blame(m, err)
 		return end(tx, m)
 	}
-	s.cargo.list(m)
-	s.sent = s.cargo.describe(tx, s.Address)
+	s.set.list(m)
+	s.sent = s.set.describe(tx, s.Address)
 	m.Attempt, m.Attempts, m.Reason, m.Cause, m.Live = uuid.NewString(), m.Attempts+1, "", "", false
 	return state.SerializeTenant(tx, m.Tenant) // another move may claim the same resources
 }
 
 // describe returns the description of the resources that is sent to the nodes.
-func (c cargo) describe(r store.Reader, controller string) (sent task.Cargo) {
+func (c moveSet) describe(r store.Reader, controller string) (sent task.MoveSet) {
 	for _, i := range c.instances {
 		i.Generation++
 		sent.Instances = append(sent.Instances, task.MovingInstance{Start: command.Start(r, i, controller), Running: running(i), Grace: time.Duration(i.StopGrace())})
@@ -169,27 +169,27 @@ func (s *session) run(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(context.Cause(steps), err)
 	}
-	return s.advance(ctx, func(tx store.Tx, m *cluster.Move, c cargo) error { return commit(tx, m, c, result) })
+	return s.advance(ctx, func(tx store.Tx, m *cluster.Move, c moveSet) error { return commit(tx, m, c, result) })
 }
 
 // verify returns the current rows of the resources, or why the attempt must not be committed.
-func (s *session) verify(r store.Reader, attempt string) (cargo, error) {
+func (s *session) verify(r store.Reader, attempt string) (moveSet, error) {
 	m, err := state.Moves.Get(r, s.id)
 	switch {
 	case err != nil || m.Attempt != attempt || !m.Receives(m.To):
-		return cargo{}, errOvertaken
+		return moveSet{}, errOvertaken
 	case m.Cancelling:
-		return cargo{}, errCancelled
+		return moveSet{}, errCancelled
 	case !connected(r, m.From):
-		return cargo{}, notConnected(r, m.From)
+		return moveSet{}, notConnected(r, m.From)
 	case !connected(r, m.To):
-		return cargo{}, notConnected(r, m.To)
+		return moveSet{}, notConnected(r, m.To)
 	}
 	c, err := gather(r, m.Subject, m.ID)
 	if err != nil {
 		return c, err
 	}
-	if err := c.changedFrom(s.cargo); err != nil {
+	if err := c.changedFrom(s.set); err != nil {
 		return c, err
 	}
 	if err = newTargets(r, s.Overcommit, c, m.ID).check(m.To, false); m.Chosen {
@@ -199,10 +199,10 @@ func (s *session) verify(r store.Reader, attempt string) (cargo, error) {
 }
 
 // advance changes the move in a transaction that verifies the attempt.
-func (s *session) advance(ctx context.Context, change func(store.Tx, *cluster.Move, cargo) error) error {
+func (s *session) advance(ctx context.Context, change func(store.Tx, *cluster.Move, moveSet) error) error {
 	var refusal, err error
 	s.move, err = s.change(ctx, s.move, func(tx store.Tx, m *cluster.Move) error {
-		var c cargo
+		var c moveSet
 		if c, refusal = s.verify(tx, m.Attempt); refusal != nil {
 			return refusal
 		}
@@ -220,17 +220,17 @@ func (s *session) advance(ctx context.Context, change func(store.Tx, *cluster.Mo
 func (s *session) transfer(ctx, steps context.Context) (result task.Result, err error) {
 	from, to := s.move.From, s.move.To
 	ticket := task.Ticket{From: from, To: to, Secret: rand.Text()}
-	if result, err = s.call(steps, s.move, to, task.Move{Step: task.MoveExpect, Ticket: ticket, Cargo: s.sent}, nil); err != nil {
+	if result, err = s.call(steps, s.move, to, task.Move{Step: task.MoveExpect, Ticket: ticket, MoveSet: s.sent}, nil); err != nil {
 		return result, err
 	}
 	source, _ := state.Nodes.Get(s.Store.Latest(), from)
 	target, _ := state.Nodes.Get(s.Store.Latest(), to)
-	begin := task.Move{Step: task.MoveBegin, Ticket: ticket, Cargo: s.sent, Options: s.move.Options}
+	begin := task.Move{Step: task.MoveBegin, Ticket: ticket, MoveSet: s.sent, Options: s.move.Options}
 	begin.Address = netip.AddrPortFrom(addressOf(target, source), result.Port)
 	if result, err = s.call(steps, s.move, from, begin, nil); err != nil {
 		return result, err
 	}
-	err = s.advance(ctx, func(_ store.Tx, m *cluster.Move, _ cargo) error {
+	err = s.advance(ctx, func(_ store.Tx, m *cluster.Move, _ moveSet) error {
 		m.Phase, m.Live = cluster.MoveCopying, result.Live
 		return nil
 	})
@@ -253,11 +253,11 @@ func (s *session) transfer(ctx, steps context.Context) (result task.Result, err 
 // awaitReaders waits for snapshots, backups and restores that have begun during the copy. The nodes
 // keep an idle session only briefly, so the next attempt waits for longer ones.
 func (s *session) awaitReaders(ctx context.Context) error {
-	reader := s.cargo.reader
-	if slices.ContainsFunc(s.cargo.instances, func(i cluster.Instance) bool { return i.Kind == cluster.KindVM }) {
+	reader := s.set.reader
+	if slices.ContainsFunc(s.set.instances, func(i cluster.Instance) bool { return i.Kind == cluster.KindVM }) {
 		// The source locks a VM's data from the start of the copy. Snapshots and backups therefore
 		// wait for the move, and are repeated on the target.
-		reader = s.cargo.restorer
+		reader = s.set.restorer
 	}
 	o := reader(s.Store.Latest())
 	if o.reason == "" {

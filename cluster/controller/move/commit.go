@@ -28,7 +28,7 @@ func edit[T any](tx store.Tx, table *state.Owned[T], ids []string, change func(*
 }
 
 // beginDeparture begins the last pass. Instances that will stop for it lose their new connections.
-func beginDeparture(tx store.Tx, m *cluster.Move, _ cargo) error {
+func beginDeparture(tx store.Tx, m *cluster.Move, _ moveSet) error {
 	m.Phase = cluster.MoveFinishing
 	return edit(tx, state.Instances, m.Instances, func(i *cluster.Instance) bool {
 		i.Departing = running(*i) && !m.Live
@@ -46,7 +46,7 @@ func stopDeparture(tx store.Tx, m cluster.Move) error {
 
 // commit assigns the resources to the target. It writes all their rows and the tenant's usage, so
 // it conflicts with each transaction that changes them, adds one, or places one of the instances.
-func commit(tx store.Tx, m *cluster.Move, c cargo, result task.Result) error {
+func commit(tx store.Tx, m *cluster.Move, c moveSet, result task.Result) error {
 	if o := c.restorer(tx); o.reason != "" {
 		return cluster.WithCause(errors.New("a restore began to read one of its snapshots; move it when that has finished"), cluster.CauseChanged)
 	}

@@ -111,10 +111,10 @@ func (f fixture) commit(m cluster.Move) {
 	s.Store, s.id = f.db, m.ID
 	s.move, err = s.change(f.t.Context(), m, s.open)
 	require.NoError(f.t, err)
-	require.NoError(f.t, s.advance(f.t.Context(), func(tx store.Tx, m *cluster.Move, c cargo) error { return commit(tx, m, c, task.Result{}) }))
+	require.NoError(f.t, s.advance(f.t.Context(), func(tx store.Tx, m *cluster.Move, c moveSet) error { return commit(tx, m, c, task.Result{}) }))
 }
 
-func TestCargoIsWhatMustShareANode(t *testing.T) {
+func TestMoveSetIsWhatMustShareANode(t *testing.T) {
 	f := newFixture(t)
 	together := func(i *cluster.Instance) { i.Spec.Requirements.Together = "group" }
 	f.instance("sharer", together)
@@ -140,12 +140,12 @@ func TestCargoIsWhatMustShareANode(t *testing.T) {
 	for _, subject := range []string{"db", "member", "pending-copy"} {
 		c, err := gather(f.db.Latest(), id(subject), "")
 		if got := slices.Sorted(slices.Values(c.ids())); err != nil || !slices.Equal(got, want) {
-			t.Errorf("the cargo of %s is %v (%v), want %v", subject, got, err, want)
+			t.Errorf("the moveSet of %s is %v (%v), want %v", subject, got, err, want)
 		}
 	}
 }
 
-func TestLargestCargoIsCommittedAtOnce(t *testing.T) {
+func TestLargestMoveSetIsCommittedAtOnce(t *testing.T) {
 	f := newFixture(t)
 	for n := range maxSnapshots + 2 {
 		f.snapshot(fmt.Sprint("s", n), "data", time.Duration(n)*time.Hour)

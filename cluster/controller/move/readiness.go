@@ -14,7 +14,7 @@ import (
 // This file decides whether resources can move now, later or not at all.
 
 // check returns an error if the move is impossible, and waiting would not help.
-func (c cargo) check(r store.Reader, move string) error {
+func (c moveSet) check(r store.Reader, move string) error {
 	for _, id := range c.ids() {
 		for other := range state.Moves.By(r, state.ByOriginal, id) {
 			// If two queued moves have come to overlap, the first to begin takes all.
@@ -49,7 +49,7 @@ func (c cargo) check(r store.Reader, move string) error {
 }
 
 // checkRunsOnce refuses an instance that a stop would end for good.
-func (c cargo) checkRunsOnce() error {
+func (c moveSet) checkRunsOnce() error {
 	for _, i := range c.instances {
 		if runsOnce(i) {
 			return state.Conflictf("instance %s runs only once, so it cannot continue on another node; wait until it has ended, or stop it", i.Name)
@@ -85,7 +85,7 @@ func waitingFor(patience time.Duration, format string, arguments ...any) obstacl
 }
 
 // obstacle returns what must end before the copy can begin.
-func (c cargo) obstacle(r store.Reader) obstacle {
+func (c moveSet) obstacle(r store.Reader) obstacle {
 	for _, v := range slices.Concat(c.volumes, c.disks) {
 		switch name := state.VolumeName(v); {
 		case v.Restoring != "":
@@ -133,7 +133,7 @@ func steady(r store.Reader, i cluster.Instance) bool {
 }
 
 // reader returns a task that is reading the data to be moved on the source.
-func (c cargo) reader(r store.Reader) obstacle {
+func (c moveSet) reader(r store.Reader) obstacle {
 	for _, id := range append(c.ids(), idsOf(state.Volumes, c.disks)...) {
 		for s := range state.Snapshots.By(r, state.ByOriginal, id) {
 			if s.State == cluster.CopyRunning {
@@ -150,7 +150,7 @@ func (c cargo) reader(r store.Reader) obstacle {
 }
 
 // restorer returns a restore from one of the snapshots to be moved.
-func (c cargo) restorer(r store.Reader) obstacle {
+func (c moveSet) restorer(r store.Reader) obstacle {
 	for _, s := range c.snapshots {
 		for restore := range state.Restores.By(r, state.BySource, s.ID) {
 			if restore.State != cluster.CopyFailed {
@@ -163,7 +163,7 @@ func (c cargo) restorer(r store.Reader) obstacle {
 
 // changedFrom returns an error with CauseChanged if the resources have changed since the attempt
 // began, so that the target's copy must not be committed.
-func (c cargo) changedFrom(then cargo) error {
+func (c moveSet) changedFrom(then moveSet) error {
 	what := ""
 	switch {
 	case c.from != then.from:

@@ -28,7 +28,7 @@ func checkSource(r store.Reader, id string) error {
 // targets finds and validates the target node of a move, using the scheduler's filters.
 type targets struct {
 	r        store.Reader
-	cargo    cargo
+	set      moveSet
 	source   cluster.Node
 	members  []cluster.Instance // whose requirements count
 	rules    placement.Move
@@ -37,8 +37,8 @@ type targets struct {
 	promised map[string]int64              // MiB of those moves' volumes
 }
 
-func newTargets(r store.Reader, overcommit cluster.Overcommit, c cargo, move string) *targets {
-	t := &targets{r: r, cargo: c, incoming: map[string][]cluster.Instance{}, promised: map[string]int64{}}
+func newTargets(r store.Reader, overcommit cluster.Overcommit, c moveSet, move string) *targets {
+	t := &targets{r: r, set: c, incoming: map[string][]cluster.Instance{}, promised: map[string]int64{}}
 	t.source, _ = state.Nodes.Get(r, c.from)
 	t.members = slices.Concat(c.instances, c.unplaced, c.claimants)
 	t.rules = placement.Move{Overcommit: cmp.Or(overcommit, cluster.DefaultOvercommit()), Nodes: state.Nodes.All(r), Crowded: t.crowded}
@@ -115,8 +115,8 @@ func (t *targets) check(id string, room bool) error {
 	switch {
 	case err != nil:
 		return state.NoSuch("node", id)
-	case id == t.cargo.from:
-		return state.Conflictf("%s is already on node %s; name another node", t.cargo.name, name)
+	case id == t.set.from:
+		return state.Conflictf("%s is already on node %s; name another node", t.set.name, name)
 	case n.State == cluster.NodeMissing:
 		return state.Conflictf("node %s is not connected; try again when it is back, or name another node", name)
 	case n.Evacuated || n.State == cluster.NodeMaintenance:
@@ -125,13 +125,13 @@ func (t *targets) check(id string, room bool) error {
 		return state.Conflictf("node %s does not support moves; upgrade ciao there, or name another node", name)
 	}
 	if why := t.unsuitable(n); why != "" {
-		return state.Conflictf("%s cannot go to node %s, which is %s; name another node, or omit --to", t.cargo.name, name, why)
+		return state.Conflictf("%s cannot go to node %s, which is %s; name another node, or omit --to", t.set.name, name, why)
 	}
 	if !room {
 		return nil
 	}
 	if lacks := t.lacking(n); lacks != "" {
-		return fmt.Errorf("%w: node %s has no room for %s: %s; free some there, or name another node", cluster.ErrNoCapacity, name, t.cargo.name, lacks)
+		return fmt.Errorf("%w: node %s has no room for %s: %s; free some there, or name another node", cluster.ErrNoCapacity, name, t.set.name, lacks)
 	}
 	return nil
 }
@@ -153,9 +153,9 @@ func (t *targets) unsuitable(n cluster.Node) string {
 		return "impaired"
 	case !addressOf(n, t.source).IsValid():
 		return "without a known address"
-	case slices.ContainsFunc(t.cargo.volumes, disk) && !slices.Contains(n.Kinds, cluster.KindVM):
+	case slices.ContainsFunc(t.set.volumes, disk) && !slices.Contains(n.Kinds, cluster.KindVM):
 		return "unable to run VMs"
-	case !n.Reaches(cluster.StorageCeph) && slices.ContainsFunc(t.cargo.snapshots, func(s cluster.Snapshot) bool { return slices.ContainsFunc(s.Parts, inCeph) }):
+	case !n.Reaches(cluster.StorageCeph) && slices.ContainsFunc(t.set.snapshots, func(s cluster.Snapshot) bool { return slices.ContainsFunc(s.Parts, inCeph) }):
 		return "without access to the storage of its snapshots"
 	}
 	return t.rules.Obstacle(n)
@@ -214,7 +214,7 @@ func (t *targets) choose(refused []string) (string, error) {
 	var reasons []string
 	counts := map[string]int{}
 	for n := range state.Nodes.All(t.r) {
-		if n.ID == t.cargo.from {
+		if n.ID == t.set.from {
 			continue
 		}
 		why := t.unsuitable(n)
@@ -244,7 +244,7 @@ func (t *targets) choose(refused []string) (string, error) {
 	if counts[noRoom] > 0 {
 		class = cluster.ErrNoCapacity
 	}
-	err := fmt.Errorf("%w: no node can take %s: %s; add a node, or make one suitable", class, t.cargo.name, why)
+	err := fmt.Errorf("%w: no node can take %s: %s; add a node, or make one suitable", class, t.set.name, why)
 	return "", state.Final(cluster.WithCause(err, cluster.CauseNoNode))
 }
 
@@ -253,13 +253,13 @@ func (t *targets) choose(refused []string) (string, error) {
 func (t *targets) rank(n cluster.Node) []float64 {
 	peers := 0
 	for _, other := range slices.AppendSeq(slices.Clone(t.incoming[n.ID]), state.Instances.By(t.r, state.ByNode, n.ID)) {
-		if other.Service != "" && slices.ContainsFunc(t.cargo.instances, func(i cluster.Instance) bool { return i.Service == other.Service }) {
+		if other.Service != "" && slices.ContainsFunc(t.set.instances, func(i cluster.Instance) bool { return i.Service == other.Service }) {
 			peers++
 		}
 	}
 	limit, taken := t.rules.Overcommit.Of(n.Capacity), t.taken(n.ID).Add(t.needed)
 	taken.DiskMiB += t.promised[n.ID]
-	for _, v := range slices.AppendSeq(slices.Clone(t.cargo.volumes), state.Volumes.By(t.r, state.ByNode, n.ID)) {
+	for _, v := range slices.AppendSeq(slices.Clone(t.set.volumes), state.Volumes.By(t.r, state.ByNode, n.ID)) {
 		taken.DiskMiB += v.SizeMiB
 	}
 	return []float64{float64(peers), max(share(taken.MemoryMiB, limit.MemoryMiB), share(taken.CPU, limit.CPU), share(taken.DiskMiB, limit.DiskMiB))}

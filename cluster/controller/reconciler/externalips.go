@@ -83,7 +83,7 @@ func (r *Reconciler) tendExternalIPs(n *network) {
 
 // judge derives the state of an external IP from what its CNCI has applied.
 func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reason string) {
-	held := n.applied != nil && slices.ContainsFunc(n.applied.body.Mappings, func(m payload.Mapping) bool {
+	mapped := n.applied != nil && slices.ContainsFunc(n.applied.body.Mappings, func(m payload.Mapping) bool {
 		// and it does not lead to the previous instance any more
 		return m.External == e.Address && (!e.Attached() || m.Internal == n.internal(e))
 	})
@@ -94,7 +94,7 @@ func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reas
 		return e.State, "the CNCI on node " + other.cnci.Node + " is unreachable and may still have it"
 	case e.State == cluster.ExternalUnmapping && other != nil:
 		return e.State, ""
-	case e.State == cluster.ExternalUnmapping && (n.subnet.CNCI == "" || n.applied != nil && !held):
+	case e.State == cluster.ExternalUnmapping && (n.subnet.CNCI == "" || n.applied != nil && !mapped):
 		return cluster.ExternalReserved, ""
 	case e.State == cluster.ExternalUnmapping && n.broken():
 		return e.State, n.trouble()
@@ -103,15 +103,15 @@ func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reas
 	case n.subnet.CNCI == "", n.cnci.Node == "" && !n.broken():
 		// the CNCI is new or moves, so nothing is applied
 		return cluster.ExternalMapping, ""
-	case held && unclaimed && other != nil && other.cnci.AgentLost.IsZero():
+	case mapped && unclaimed && other != nil && other.cnci.AgentLost.IsZero():
 		return cluster.ExternalMapping, "" // the other one is about to release it
-	case held && unclaimed:
+	case mapped && unclaimed:
 		return cluster.ExternalFailed, problem
-	case held && working:
+	case mapped && working:
 		return cluster.ExternalMapped, ""
 	case !working && n.broken():
 		return cluster.ExternalFailed, n.trouble()
-	case !held && n.heard:
+	case !mapped && n.heard:
 		return cluster.ExternalMapping, ""
 	}
 	return e.State, e.Reason

@@ -129,7 +129,7 @@ func mayHaveMoved(view store.Reader, i cluster.Instance, claimant string) bool {
 		return false
 	}
 	if restoration, restored := state.LastRestoration(view); restored {
-		return !restoration.Held && (i.Bound || i.Node == "" && state.Ended(i.State))
+		return !restoration.Relocated && (i.Bound || i.Node == "" && state.Ended(i.State))
 	}
 	return state.DataOutsideVolumes(i) != "" || i.Bound && state.BoundVolume(view, i.ID) != ""
 }
@@ -181,7 +181,7 @@ func (q *inquiry) volume(id string, token uint64) error {
 	v, err := state.Volumes.Get(q.tx, id)
 	restoration, _ := state.LastRestoration(q.tx)
 	switch {
-	case err != nil, token <= v.Token, v.Shared(), restoration.Held:
+	case err != nil, token <= v.Token, v.Shared(), restoration.Relocated:
 		return nil
 	case v.Node == q.claimant: // it has moved away and back
 		v.Token = token

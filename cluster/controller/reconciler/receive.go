@@ -200,7 +200,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 					return nil, err
 				}
 			}
-			return r.hold(tx, node, report)
+			return r.handleUnknown(tx, node, report)
 		}
 		if report.State == cluster.Gone {
 			if err := keepUsed(tx, report, node); err != nil {
@@ -222,7 +222,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 		}
 		switch verdict {
 		case stray:
-			return r.hold(tx, node, report)
+			return r.handleUnknown(tx, node, report)
 		case removed:
 			return nil, removeInstance(tx, before)
 		case changed:

@@ -15,7 +15,7 @@ import (
 // restoredNotes is what nodes have said while the store is a restored one that is not settled.
 type restoredNotes struct {
 	// by node, the unknown instances that it keeps → when it was last told to stop them
-	held map[string]map[string]time.Time
+	unknown map[string]map[string]time.Time
 	// unknown instances, and keepers, with an event in a transaction that is not committed yet
 	announced map[string]store.Tx
 	absent    map[string]bool // instances that their own nodes do not have
@@ -30,7 +30,7 @@ type restoredNotes struct {
 
 func newRestoredNotes() restoredNotes {
 	return restoredNotes{
-		held:      map[string]map[string]time.Time{},
+		unknown:   map[string]map[string]time.Time{},
 		announced: map[string]store.Tx{},
 		absent:    map[string]bool{},
 		claimants: map[string]bool{},
@@ -59,7 +59,7 @@ func (r *Reconciler) settled() {
 		}
 	}
 	r.restored, r.relocated = false, false
-	clear(r.held)
+	clear(r.unknown)
 	clear(r.keepers)
 	r.refresh() // nodes report the kept data again, which is then deleted
 }
@@ -67,7 +67,7 @@ func (r *Reconciler) settled() {
 // beginRestored finds out at the start whether the store is a restored one.
 func (r *Reconciler) beginRestored(view store.Reader) {
 	restoration, restored := state.LastRestoration(view)
-	r.restored, r.relocated = restored, restoration.Held
+	r.restored, r.relocated = restored, restoration.Relocated
 	if r.restored {
 		r.log.Warn("the store was restored from a backup: what only nodes know is stopped and kept until `ciao store settle`")
 		// Nodes may have reported instances that were still in a batch. They report them again
@@ -101,7 +101,7 @@ const (
 // believe judges a node's claim to an instance while nothing is started again. A move makes a new
 // generation, but any node can claim a high number. So the claim counts only when the recorded node
 // reports that it does not have the instance. CNCIs are created again instead. An instance with
-// data of its own may have moved with it, which hold looks into.
+// data of its own may have moved with it, which handleUnknown looks into.
 func (r *Reconciler) believe(i cluster.Instance, node string, report payload.InstanceReport, now time.Time) belief {
 	hasData := i.Bound && i.Kind == cluster.KindVM || state.DataOutsideVolumes(i) != ""
 	switch {
@@ -170,13 +170,13 @@ func adopt(i cluster.Instance, node string, now time.Time) cluster.Instance {
 	return i
 }
 
-// maxHeld is how many unknown instances of one node are remembered and have an event each.
-const maxHeld = 256
+// maxUnknown is how many unknown instances of one node are remembered and have an event each.
+const maxUnknown = 256
 
-// hold handles an instance that the store does not know on a node. The store follows it if it has
-// missed its move. Otherwise the node deletes it, or stops and keeps it while the store is a
+// handleUnknown handles an instance that the store does not know on a node. The store follows it if
+// it has missed its move. Otherwise the node deletes it, or stops and keeps it while the store is a
 // restored one. CNCIs are always deleted, because they hold no data.
-func (r *Reconciler) hold(tx store.Tx, node string, report payload.InstanceReport) (func(), error) {
+func (r *Reconciler) handleUnknown(tx store.Tx, node string, report payload.InstanceReport) (func(), error) {
 	if i, err := state.Instances.Get(tx, report.Instance); err == nil && claims(report, i) && mayHaveMoved(tx, i, node) {
 		var stands bool
 		committed, err := r.inquire(tx, node, func(q *inquiry) (err error) { stands, err = q.report(i, report); return err })
@@ -187,37 +187,37 @@ func (r *Reconciler) hold(tx store.Tx, node string, report payload.InstanceRepor
 	if report.Kind == cluster.KindCNCI || !state.Restored(tx) {
 		return func() { r.deleteOrphan(node, report) }, nil
 	}
-	held := r.heldBy(node)
+	unknown := r.unknownOn(node)
 	// Two reports of one instance may share a transaction, and a transaction may be repeated.
-	if _, known := held[report.Instance]; !known && r.announced[report.Instance] != tx && len(held) <= maxHeld {
+	if _, seen := unknown[report.Instance]; !seen && r.announced[report.Instance] != tx && len(unknown) <= maxUnknown {
 		r.announced[report.Instance] = tx
 		event := cluster.Event{Severity: cluster.Warning, Node: node, Instance: report.Instance, Reason: "Unknown", Message: fmt.Sprintf(
 			"Node %s has the %s %s of tenant %s, which the restored store does not know there; it is stopped and kept until `ciao store settle`.",
 			node, state.Clip(string(report.Kind)), state.Clip(report.Instance), state.Clip(report.Tenant))}
-		if len(held) == maxHeld {
+		if len(unknown) == maxUnknown {
 			event.Instance, event.Message = "", fmt.Sprintf(
-				"Node %s has more than %d instances that the restored store does not know there; the rest are not listed.", node, maxHeld)
+				"Node %s has more than %d instances that the restored store does not know there; the rest are not listed.", node, maxUnknown)
 		}
 		if err := state.PutEvent(tx, event); err != nil {
 			return nil, err
 		}
 	}
-	return func() { r.stopHeld(node, report) }, nil
+	return func() { r.stopUnknown(node, report) }, nil
 }
 
-func (r *Reconciler) heldBy(node string) map[string]time.Time {
-	if r.held[node] == nil {
-		r.held[node] = map[string]time.Time{}
+func (r *Reconciler) unknownOn(node string) map[string]time.Time {
+	if r.unknown[node] == nil {
+		r.unknown[node] = map[string]time.Time{}
 	}
-	return r.held[node]
+	return r.unknown[node]
 }
 
-// stopHeld tells a node to stop an unknown instance, unless it is stopping already.
-func (r *Reconciler) stopHeld(node string, report payload.InstanceReport) {
+// stopUnknown tells a node to stop an unknown instance, unless it is stopping already.
+func (r *Reconciler) stopUnknown(node string, report payload.InstanceReport) {
 	delete(r.announced, report.Instance)
-	held, now := r.heldBy(node), time.Now()
-	last, known := held[report.Instance]
-	if !known {
+	unknown, now := r.unknownOn(node), time.Now()
+	last, seen := unknown[report.Instance]
+	if !seen {
 		r.meter.Count(func(n *state.Counters) { n.Orphans++ })
 	}
 	due := report.State == cluster.Scheduled || report.State == cluster.Starting || report.State == cluster.Active
@@ -227,8 +227,8 @@ func (r *Reconciler) stopHeld(node string, report payload.InstanceReport) {
 			slog.String("node", node), slog.String("instance", report.Instance), slog.String("state", string(report.State)))
 		r.order(ssntp.Stop, node, payload.Stop{Instance: report.Instance, Generation: report.Generation, Grace: cluster.DefaultStopGrace})
 	}
-	if known || len(held) <= maxHeld {
-		held[report.Instance] = last
+	if seen || len(unknown) <= maxUnknown {
+		unknown[report.Instance] = last
 	}
 }
 

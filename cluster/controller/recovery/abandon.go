@@ -5,7 +5,7 @@
 //
 // With a restore, no instance starts without data that it had. Either the data gets a Restore in
 // the transaction that frees the instance, or the instance stays stopped or failed, and the
-// [Report] names the data. Without a restore, the same holds for own data that has a backup.
+// [Report] names the data. Without a restore, the same applies to own data that has a backup.
 package recovery
 
 import (

@@ -272,7 +272,7 @@ func TestRelocate(t *testing.T) {
 	if snapshot, _ := state.Snapshots.Last(r); snapshot.State != cluster.CopyLost {
 		t.Errorf("the snapshot is %s", snapshot.State)
 	}
-	if restoration, _ := state.LastRestoration(r); !restoration.Held {
+	if restoration, _ := state.LastRestoration(r); !restoration.Relocated {
 		t.Error("the cluster does not wait to be settled")
 	}
 }

@@ -61,8 +61,8 @@ func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation
 	err = errors.Join(
 		all.singly(ctx, dispensableLast(r, state.Volumes.By(r, state.ByState, string(cluster.VolumeLost))), (*step).restoreVolume),
 		all.inBatches(ctx, idsOf(state.Repositories, state.Repositories.All(r)), (*step).detachRepository),
-		all.inBatches(ctx, idsOf(state.Instances, state.Instances.All(r)), (*step).explainHold),
-		all.update(ctx, nil, (*step).hold))
+		all.inBatches(ctx, idsOf(state.Instances, state.Instances.All(r)), (*step).explainWait),
+		all.update(ctx, nil, (*step).markRelocated))
 	result.Report, result.Pinned = all.report, pinned(db.Latest(), site)
 	return result, err
 }
@@ -170,7 +170,7 @@ func (s *step) detachRepository(id string) error {
 	return state.Repositories.Put(s.tx, r)
 }
 
-func (s *step) explainHold(id string) error {
+func (s *step) explainWait(id string) error {
 	i, err := state.Instances.Get(s.tx, id)
 	if err != nil || i.State != cluster.Pending {
 		return err
@@ -179,12 +179,12 @@ func (s *step) explainHold(id string) error {
 	return state.Instances.Put(s.tx, i)
 }
 
-func (s *step) hold() error {
+func (s *step) markRelocated() error {
 	restoration, restored := state.LastRestoration(s.tx)
 	if !restored {
 		return fmt.Errorf("%w: the store is not that of a backup", cluster.ErrConflict)
 	}
-	restoration.Held = true
+	restoration.Relocated = true
 	message := fmt.Sprintf("The cluster was restored on new machines from its backup of %s. Nothing starts before `ciao store settle`.",
 		restoration.Of.Format(time.RFC3339))
 	return errors.Join(state.Restorations.Put(s.tx, restoration),

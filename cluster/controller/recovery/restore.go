@@ -30,10 +30,10 @@ func LatestBackup(r store.Reader, tenant, id, parent string) (latest subject.Cop
 	var all, preferred []subject.Copy
 	for b := range state.Backups.By(r, state.ByOriginal, id) {
 		own := b.Subject.Instance != nil && b.Subject.Instance.ID == id
-		holds := slices.ContainsFunc(b.Parts, func(p cluster.Part) bool {
+		contains := slices.ContainsFunc(b.Parts, func(p cluster.Part) bool {
 			return p.Role == cluster.PartVolume && p.Volume == id || p.Role != cluster.PartVolume && own
 		})
-		if b.State != cluster.CopyReady || b.Tenant != tenant || !holds {
+		if b.State != cluster.CopyReady || b.Tenant != tenant || !contains {
 			continue
 		}
 		if all = append(all, subject.FromBackup(b)); parent == "" {

@@ -153,7 +153,7 @@ func Pause(tx store.Tx, s *cluster.Service) error {
 	case !r.Active() && !r.Halted():
 		return state.Conflictf("it has no update under way")
 	default:
-		hold(r, time.Now().UTC())
+		pauseOnRequest(r, time.Now().UTC())
 	}
 	event := eventOf(*s, cluster.Info, "ServicePaused", "has paused its update to revision %d on request.", s.Current.Number).WithDetail("")
 	return errors.Join(state.Services.Put(tx, *s), state.PutEvent(tx, event))

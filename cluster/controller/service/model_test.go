@@ -201,7 +201,7 @@ func (m *model) disturb() {
 	case 9:
 		if s.Rollout.Active() {
 			m.say("pause")
-			hold(&s.Rollout, m.now)
+			pauseOnRequest(&s.Rollout, m.now)
 		} else if s.Rollout.Halted() {
 			m.say("resume")
 			resume(&s.Rollout, m.now)

@@ -236,7 +236,7 @@ func create(tx store.Tx, site state.Site, s cluster.Service, losses []loss, requ
 	return Result{Service: s, Created: true, Notes: notes}, err
 }
 
-// awaitsForce reports whether a service's update is held up only by the data of its instances.
+// awaitsForce reports whether a service's update is blocked only by the data of its instances.
 func awaitsForce(r store.Reader, s cluster.Service) bool {
 	return s.Rollout.Halted() && !s.Rollout.Force && !s.Rollout.Held && len(newRoster(s, membersOf(r, s)).replacedData()) > 0
 }

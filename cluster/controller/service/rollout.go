@@ -33,8 +33,8 @@ func revert(s *cluster.Service, to cluster.Revision, secrets map[string]uint64, 
 	s.Rollout = cluster.Rollout{State: cluster.RolloutRollingBack, Reason: reason, Started: now, Changed: now, Back: true}
 }
 
-// hold pauses an update or rollback for a user.
-func hold(r *cluster.Rollout, now time.Time) {
+// pauseOnRequest pauses an update or rollback for a user.
+func pauseOnRequest(r *cluster.Rollout, now time.Time) {
 	r.State, r.Reason, r.Held, r.Changed = cluster.RolloutPaused, "paused on request", true, now
 }
 

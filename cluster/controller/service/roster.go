@@ -153,9 +153,9 @@ func (r *roster) order(numbers []int, worth func(*member) int, tie func(a, b *me
 	return sorted
 }
 
-func count(members []*member, holds func(*member) bool) (n int) {
+func count(members []*member, matches func(*member) bool) (n int) {
 	for _, m := range members {
-		if holds(m) {
+		if matches(m) {
 			n++
 		}
 	}

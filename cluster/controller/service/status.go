@@ -71,8 +71,8 @@ func (r *roster) status() (status Status) {
 // reason returns the two parts of Status.Reason. Only the second may quote a program.
 func (r *roster) reason(status Status) (summary, detail string) {
 	s := r.service
-	find := func(members []*member, holds func(*member) bool) *member {
-		if at := slices.IndexFunc(members, holds); at >= 0 {
+	find := func(members []*member, matches func(*member) bool) *member {
+		if at := slices.IndexFunc(members, matches); at >= 0 {
 			return members[at]
 		}
 		return nil

@@ -45,8 +45,8 @@ func TurnOf(r store.Reader, s cluster.Service, instances []string, since time.Ti
 
 func (r *roster) obstacleToMove(instances []string) string {
 	inStep := func(m *member) bool { return m.Member.Restarting || m.good() && m.onTrial() }
-	holdsUpdate := func(m *member) bool { return slices.Contains(instances, m.ID) && m.needs == replace }
-	updating := r.service.Rollout.Active() && !r.halted() && !slices.ContainsFunc(r.staying(), holdsUpdate)
+	blocksUpdate := func(m *member) bool { return slices.Contains(instances, m.ID) && m.needs == replace }
+	updating := r.service.Rollout.Active() && !r.halted() && !slices.ContainsFunc(r.staying(), blocksUpdate)
 	if updating || slices.ContainsFunc(r.staying(), inStep) {
 		return fmt.Sprintf("service %s is being updated; wait for that, or pause the update", r.service.Name)
 	}

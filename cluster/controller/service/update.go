@@ -125,7 +125,7 @@ func (p *planner) hasTurn(m *member, early bool) bool {
 	switch {
 	case !m.good():
 		return !m.Member.Served || p.inFlight() < p.policy.Parallel
-	case early && m.evacuating && p.madeUpFor(): // an instance that is broken elsewhere must not hold up a node
+	case early && m.evacuating && p.madeUpFor(): // an instance that is broken elsewhere must not block an evacuation
 		return true
 	case early, p.parked(m):
 		return p.spares(m, p.running())

@@ -22,7 +22,7 @@ const (
 	patience = 5 * time.Minute
 	// retryErase is the pause after a node has failed to erase a snapshot.
 	retryErase = 10 * time.Second
-	// retryMoved is the pause before a snapshot that a move has held up is tried again.
+	// retryMoved is the pause before a snapshot that a move has delayed is tried again.
 	retryMoved = time.Second
 )
 

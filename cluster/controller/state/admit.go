@@ -216,7 +216,7 @@ func (t Template) createBatch(tx store.Tx, batch cluster.Batch) error {
 		return err
 	}
 	tenant := batch.Template.Tenant
-	instances, volumes := Instances.Held(tx, tenant), Volumes.Held(tx, tenant)
+	instances, volumes := Instances.Stored(tx, tenant), Volumes.Stored(tx, tenant)
 	if err := Batches.Create(tx, batch); err != nil || t.original != nil {
 		return err
 	}

@@ -19,12 +19,12 @@ func (s Site) ArrangeVolumes(tx store.Tx, service cluster.Service, i *cluster.In
 	if !slices.Equal(i.Spec.Volumes, service.Current.Spec.Volumes) || i.Kind != service.Current.Spec.Kind {
 		return nil
 	}
-	held := MountsOf(tx, i.ID)
+	mounted := MountsOf(tx, i.ID)
 	if err := PackEvents(tx, func(tx store.Tx) error { return s.arrangeVolumes(tx, service, *i) }); err != nil {
 		return err
 	}
 	for _, m := range MountsOf(tx, i.ID) {
-		stays := slices.ContainsFunc(held, func(h Mount) bool { return h.Volume.ID == m.Volume.ID && h.Place.Target == m.Place.Target })
+		stays := slices.ContainsFunc(mounted, func(h Mount) bool { return h.Volume.ID == m.Volume.ID && h.Place.Target == m.Place.Target })
 		i.Member.Hides = i.Member.Hides || !stays && !m.TakesCopy()
 	}
 	return nil
@@ -38,13 +38,13 @@ func (s Site) arrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Ins
 	if home := HomeOf(tx, service); home != "" && i.Node != "" && i.Node != home {
 		return Conflictf("its volumes need node %s, and it is on node %s", home, i.Node)
 	}
-	held := MountsOf(tx, i.ID)
+	mounted := MountsOf(tx, i.ID)
 	places := map[string][]cluster.VolumePlace{} // by id
 	var added []cluster.Volume
 	for _, v := range t.volumes {
-		at := slices.IndexFunc(held, func(h Mount) bool { return h.Volume.Ephemeral && places[h.Volume.ID] == nil })
+		at := slices.IndexFunc(mounted, func(h Mount) bool { return h.Volume.Ephemeral && places[h.Volume.ID] == nil })
 		if v.Ephemeral && at >= 0 {
-			places[held[at].Volume.ID] = []cluster.VolumePlace{v.Place}
+			places[mounted[at].Volume.ID] = []cluster.VolumePlace{v.Place}
 			continue
 		}
 		v.ID, v.Created = uuid.NewString(), time.Now().UTC()

@@ -15,7 +15,7 @@ const (
 	unfoldBytes = store.MaxTransactionBytes * 3 / 4
 )
 
-// Unfold creates the next instances of a batch, as many as one transaction holds, and reports
+// Unfold creates the next instances of a batch, as many as one transaction allows, and reports
 // whether there are more. Any controller may do it, because each step reads and writes the row of
 // the batch. onMachines is Site.SharedPorts.
 func Unfold(tx store.Tx, id string, onMachines bool) (more bool, err error) {

@@ -37,8 +37,8 @@ type Allowance struct {
 
 // Allowances lists the bounds of all nouns for a tenant, by name.
 func Allowances(r store.Reader, tenant string) []Allowance {
-	row, _ := Usages.Get(r, tenant) // without one, the defaults hold
-	return listAllowances(row, func(noun AnyOwned) store.Tally { return noun.Held(r, tenant) })
+	row, _ := Usages.Get(r, tenant) // without one, the defaults apply
+	return listAllowances(row, func(noun AnyOwned) store.Tally { return noun.Stored(r, tenant) })
 }
 
 // DefaultAllowances lists the bounds of all nouns for a new tenant, by name.
@@ -46,16 +46,16 @@ func DefaultAllowances() []Allowance {
 	return listAllowances(UsageRow{}, func(AnyOwned) store.Tally { return store.Tally{} })
 }
 
-func listAllowances(row UsageRow, held func(AnyOwned) store.Tally) (all []Allowance) {
+func listAllowances(row UsageRow, used func(AnyOwned) store.Tally) (all []Allowance) {
 	for _, noun := range nouns {
-		rows, size := noun.allowances(row, held(noun))
+		rows, size := noun.allowances(row, used(noun))
 		all = append(all, rows, size)
 	}
 	sorting.Sort(all, func(a, b Allowance) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
-func (o *Owned[T]) allowances(row UsageRow, held store.Tally) (rows, size Allowance) {
+func (o *Owned[T]) allowances(row UsageRow, used store.Tally) (rows, size Allowance) {
 	one := func(name string, standard, used int64) Allowance {
 		limit, changed := row.Bounds[name]
 		if !changed {
@@ -64,7 +64,7 @@ func (o *Owned[T]) allowances(row UsageRow, held store.Tally) (rows, size Allowa
 		return Allowance{Name: name, Word: o.noun.Word, Default: cluster.Limit(standard), Limit: limit, Used: used}
 	}
 	name := "stored_" + strings.ReplaceAll(o.noun.Table, "-", "_")
-	return one(name, o.noun.Bound.Rows, held.Rows), one(name+"_mib", o.noun.Bound.Bytes>>20, (held.Bytes+1<<20-1)>>20)
+	return one(name, o.noun.Bound.Rows, used.Rows), one(name+"_mib", o.noun.Bound.Bytes>>20, (used.Bytes+1<<20-1)>>20)
 }
 
 // SetAllowances changes bounds of a tenant, by the names of [Allowances].
@@ -85,24 +85,24 @@ func (u UsageRow) with(limits map[string]cluster.Limit) UsageRow {
 	return u
 }
 
-// Held is what a tenant stores of the noun. It reads running totals, not rows.
-func (o *Owned[T]) Held(r store.Reader, tenant string) store.Tally {
-	held := o.Tally(r, ByTenant, tenant)
+// Stored is what a tenant stores of the noun. It reads running totals, not rows.
+func (o *Owned[T]) Stored(r store.Reader, tenant string) store.Tally {
+	used := o.Tally(r, ByTenant, tenant)
 	if o.noun.Reserved != nil {
-		held = held.Plus(o.noun.Reserved(r, tenant))
+		used = used.Plus(o.noun.Reserved(r, tenant))
 	}
-	return held
+	return used
 }
 
 // checkGrowth refuses a transaction in which a tenant has grown beyond its bound; before is what it
-// held at first. A tenant that is above the bound already may still keep, change and delete what it
-// has. The transaction must write the tenant's usage row.
+// stored at first. A tenant that is above the bound already may still keep, change and delete what
+// it has. The transaction must write the tenant's usage row.
 func (o *Owned[T]) checkGrowth(tx store.Tx, tenant string, before store.Tally) error {
 	row, err := Usages.Get(tx, tenant)
 	if err != nil {
 		return NoSuch("tenant", tenant)
 	}
-	now := o.Held(tx, tenant)
+	now := o.Stored(tx, tenant)
 	switch rows, size := o.allowances(row, now); {
 	case now.Rows > before.Rows && !rows.Limit.Allows(rows.Used):
 		return rows.refuse("a tenant can store at most %s %s, and this would make %d", rows.Limit, cluster.Plural(rows.Word), rows.Used)
@@ -117,12 +117,12 @@ func (a Allowance) refuse(format string, args ...any) error {
 		cluster.ErrOverQuota, fmt.Sprintf(format, args...), a.Name)
 }
 
-// raiseBounds is the migration for stores that had no bounds. A tenant that holds more than half of
-// a default gets twice what it holds, so that it can still replace and add to what it has.
+// raiseBounds is the migration for stores that had no bounds. A tenant that uses more than half of
+// a default gets twice what it uses, so that it can still replace and add to what it has.
 func raiseBounds(_ context.Context, stored *store.RawTables) error {
-	held := map[AnyOwned]map[string]store.Tally{}
+	used := map[AnyOwned]map[string]store.Tally{}
 	for _, noun := range nouns {
-		held[noun] = noun.heldIn(stored)
+		used[noun] = noun.storedIn(stored)
 	}
 	for tenant, text := range stored.All(Usages.Name()) {
 		var row UsageRow
@@ -130,7 +130,7 @@ func raiseBounds(_ context.Context, stored *store.RawTables) error {
 			return fmt.Errorf("usage of tenant %s: %w", tenant, err)
 		}
 		raised := map[string]cluster.Limit{}
-		for _, a := range listAllowances(row, func(noun AnyOwned) store.Tally { return held[noun][tenant] }) {
+		for _, a := range listAllowances(row, func(noun AnyOwned) store.Tally { return used[noun][tenant] }) {
 			if a.Used > 1 && !a.Limit.Allows(2*a.Used) { // 1 MiB is any size, rounded up
 				raised[a.Name] = cluster.Limit(2 * a.Used)
 			}
@@ -147,15 +147,15 @@ func raiseBounds(_ context.Context, stored *store.RawTables) error {
 	return nil
 }
 
-// heldIn totals the rows of a migration by tenant. Opening the store reports unreadable ones.
-func (o *Owned[T]) heldIn(stored *store.RawTables) map[string]store.Tally {
-	held := map[string]store.Tally{}
+// storedIn totals the rows of a migration by tenant. Opening the store reports unreadable ones.
+func (o *Owned[T]) storedIn(stored *store.RawTables) map[string]store.Tally {
+	used := map[string]store.Tally{}
 	for _, text := range stored.All(o.noun.Table) {
 		var row T
 		if json.Unmarshal(text, &row) == nil {
 			tenant := o.Meta(row).Tenant
-			held[tenant] = held[tenant].Plus(o.noun.weigh(row, int64(len(text))))
+			used[tenant] = used[tenant].Plus(o.noun.weigh(row, int64(len(text))))
 		}
 	}
-	return held
+	return used
 }

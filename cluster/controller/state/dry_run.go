@@ -19,7 +19,7 @@ type DryRun struct {
 // Admit returns the error that [Admit] would, after the earlier requests.
 func (d *DryRun) Admit(t Template) error {
 	tenant := t.Instance.Tenant
-	instances, volumes := Instances.Held(d.Tx, tenant), Volumes.Held(d.Tx, tenant)
+	instances, volumes := Instances.Stored(d.Tx, tenant), Volumes.Stored(d.Tx, tenant)
 	batch, err := Admit(d.Tx, t)
 	if err != nil {
 		return err
@@ -30,8 +30,8 @@ func (d *DryRun) Admit(t Template) error {
 	if err != nil || slices.ContainsFunc(batch.Template.Spec.Ports, cluster.PortSpec.Named) {
 		return err // a batch with named ports must stay to hold them
 	}
-	d.instances = d.instances.Plus(growth(instances, Instances.Held(d.Tx, tenant)))
-	d.volumes = d.volumes.Plus(growth(volumes, Volumes.Held(d.Tx, tenant)))
+	d.instances = d.instances.Plus(growth(instances, Instances.Stored(d.Tx, tenant)))
+	d.volumes = d.volumes.Plus(growth(volumes, Volumes.Stored(d.Tx, tenant)))
 	return Batches.Delete(d.Tx, batch.ID)
 }
 

@@ -87,7 +87,7 @@ func InstanceEvent(i cluster.Instance, severity cluster.Severity, reason, messag
 	return cluster.Event{Severity: severity, Tenant: i.Tenant, Node: i.Node, Instance: i.ID, Service: i.Service, Reason: reason, Message: message}
 }
 
-// DropEvents removes as many of the rows as one transaction holds, and returns the number of their
+// DropEvents removes as many of the rows as one transaction allows, and returns the number of their
 // events.
 func DropEvents(tx store.Tx, rows iter.Seq[EventRow]) (count int, err error) {
 	for row := range rows {

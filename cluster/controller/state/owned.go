@@ -81,10 +81,10 @@ type AnyOwned interface {
 	store.AnyTable
 	Word() string
 	Kind() string
-	Held(r store.Reader, tenant string) store.Tally
+	Stored(r store.Reader, tenant string) store.Tally
 	Seen(commit store.Commit, scope string) iter.Seq[Seen]
-	allowances(row UsageRow, held store.Tally) (rows, size Allowance)
-	heldIn(stored *store.RawTables) map[string]store.Tally
+	allowances(row UsageRow, used store.Tally) (rows, size Allowance)
+	storedIn(stored *store.RawTables) map[string]store.Tally
 	blocks(r store.Reader, tenant cluster.Tenant) error
 	removeSome(tx store.Tx, tenant string, most int) (removed int, err error)
 }
@@ -266,7 +266,7 @@ func (o *Owned[T]) Add(tx store.Tx, row T) error {
 	if err := Charge(tx, m.Tenant, o.usage(row)); err != nil {
 		return err
 	}
-	before := o.Held(tx, m.Tenant)
+	before := o.Stored(tx, m.Tenant)
 	if err := o.Create(tx, row); err != nil {
 		return err
 	}
@@ -292,7 +292,7 @@ func (o *Owned[T]) Update(tx store.Tx, row T) error {
 	if err := recharge(tx, m.Tenant, o.usage(old), o.usage(row)); err != nil {
 		return err
 	}
-	before := o.Held(tx, m.Tenant)
+	before := o.Stored(tx, m.Tenant)
 	if err := o.Put(tx, row); err != nil {
 		return err
 	}

@@ -40,9 +40,9 @@ var (
 )
 
 // flag is an index of the rows for which a condition holds.
-func flag[T any](name string, holds func(T) bool) store.Index[T] {
+func flag[T any](name string, matches func(T) bool) store.Index[T] {
 	return index(name, func(row T) string {
-		if holds(row) {
+		if matches(row) {
 			return name
 		}
 		return ""

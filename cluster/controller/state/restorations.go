@@ -19,7 +19,7 @@ type Restoration struct {
 	Time time.Time `json:"time"`
 	Of   time.Time `json:"of"` // when the backup was made
 	// the cluster was restored on new machines, so nothing starts until it is settled
-	Held bool `json:"held,omitempty"`
+	Relocated bool `json:"held,omitempty"`
 }
 
 const lastRestoration = "last"

@@ -14,7 +14,7 @@ import (
 // events. Beyond the total, the owners with the most events lose their oldest first.
 type Retention struct{ Each, Total store.Tally }
 
-// DefaultRetention is that of a cluster.
+// DefaultRetention returns the limits on a cluster's events.
 func DefaultRetention() Retention {
 	return Retention{
 		Each:  store.Tally{Rows: 10_000, Bytes: 8 << 20},
@@ -102,22 +102,22 @@ func eventCutsThatFit(cuts []eventCut) int {
 func (keep Retention) excess(r store.Reader) (owners []string, share store.Tally) {
 	var total store.Tally
 	due := false
-	for _, held := range Events.Tallies(r, ByTenant) {
-		total = total.Plus(held)
-		due = due || exceeds(held, withSlack(keep.Each))
+	for _, used := range Events.Tallies(r, ByTenant) {
+		total = total.Plus(used)
+		due = due || exceeds(used, withSlack(keep.Each))
 	}
 	if !due && !exceeds(total, withSlack(keep.Total)) {
 		return nil, share
 	}
 	var rows, sizes []int64
-	for _, held := range Events.Tallies(r, ByTenant) {
-		rows = append(rows, min(held.Rows, keep.Each.Rows))
-		sizes = append(sizes, min(held.Bytes, keep.Each.Bytes))
+	for _, used := range Events.Tallies(r, ByTenant) {
+		rows = append(rows, min(used.Rows, keep.Each.Rows))
+		sizes = append(sizes, min(used.Bytes, keep.Each.Bytes))
 	}
 	share.Rows = min(keep.Each.Rows, fairShare(rows, keep.Total.Rows))
 	share.Bytes = min(keep.Each.Bytes, fairShare(sizes, keep.Total.Bytes))
-	for owner, held := range Events.Tallies(r, ByTenant) {
-		if exceeds(held, share) {
+	for owner, used := range Events.Tallies(r, ByTenant) {
+		if exceeds(used, share) {
 			owners = append(owners, owner)
 		}
 	}
@@ -128,7 +128,7 @@ func withSlack(t store.Tally) store.Tally {
 	return t.Plus(store.Tally{Rows: t.Rows / 10, Bytes: t.Bytes / 10})
 }
 
-func exceeds(held, most store.Tally) bool { return held.Rows > most.Rows || held.Bytes > most.Bytes }
+func exceeds(used, most store.Tally) bool { return used.Rows > most.Rows || used.Bytes > most.Bytes }
 
 // fairShare is the highest cap on the amounts at which their sum is within the total (max-min
 // fairness). It sorts the amounts.
@@ -146,15 +146,15 @@ func fairShare(amounts []int64, total int64) int64 {
 // oldestBeyond returns the cuts that reduce an owner's events to its share. It takes the events of
 // a row to be of equal size.
 func oldestBeyond(r store.Reader, owner string, share store.Tally) (cuts []eventCut) {
-	held := Events.Tally(r, ByTenant, owner)
+	used := Events.Tally(r, ByTenant, owner)
 	for row := range Events.By(r, ByTenant, owner) {
-		if !exceeds(held, share) {
+		if !exceeds(used, share) {
 			break
 		}
 		kept := eventsByOwner.Weigh(row, Events.Size(r, row.key()))
-		for kept.Rows > 0 && exceeds(held, share) {
+		for kept.Rows > 0 && exceeds(used, share) {
 			oldest := store.Tally{Rows: -1, Bytes: -kept.Bytes / kept.Rows}
-			held, kept = held.Plus(oldest), kept.Plus(oldest)
+			used, kept = used.Plus(oldest), kept.Plus(oldest)
 		}
 		cuts = append(cuts, eventCut{row.key(), kept})
 	}

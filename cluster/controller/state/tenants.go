@@ -11,7 +11,7 @@ import (
 // removalsPerTransaction leaves room for the claim of each name.
 const removalsPerTransaction = 50
 
-// DeleteTenant deletes as much of a tenant as one transaction holds, and reports whether there is
+// DeleteTenant deletes as much of a tenant as one transaction allows, and reports whether there is
 // more. ErrConflict: it has rows of a noun that blocks its deletion, and nothing is deleted.
 func DeleteTenant(tx store.Tx, tenant cluster.Tenant) (more bool, err error) {
 	// whoever adds a row meanwhile writes the usage row too
@@ -43,12 +43,12 @@ func DeleteTenant(tx store.Tx, tenant cluster.Tenant) (more bool, err error) {
 }
 
 func (o *Owned[T]) blocks(r store.Reader, tenant cluster.Tenant) error {
-	held := o.Held(r, tenant.ID).Rows
-	if o.noun.Cascade != BlockTenant || held == 0 {
+	stored := o.Stored(r, tenant.ID).Rows
+	if o.noun.Cascade != BlockTenant || stored == 0 {
 		return nil
 	}
 	return fmt.Errorf("tenant %s: %w: it has %d %s; delete them first and wait until they are gone",
-		tenant.Name, cluster.ErrConflict, held, cluster.Plural(o.noun.Word))
+		tenant.Name, cluster.ErrConflict, stored, cluster.Plural(o.noun.Word))
 }
 
 func (o *Owned[T]) removeSome(tx store.Tx, tenant string, most int) (removed int, err error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// GiveBack takes from a tenant's usage what it holds no more.
+// GiveBack subtracts released resources from a tenant's usage.
 func GiveBack(tx store.Tx, tenant string, less cluster.Usage) error {
 	row, err := Usages.Get(tx, tenant)
 	if err != nil {

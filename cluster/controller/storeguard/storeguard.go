@@ -71,7 +71,7 @@ func largest(r store.Reader) (name string) {
 		var size int64
 		for _, noun := range state.Nouns() {
 			if noun.Name() != state.Images.Name() { // their contents are kept elsewhere
-				size += noun.Held(r, tenant.ID).Bytes
+				size += noun.Stored(r, tenant.ID).Bytes
 			}
 		}
 		if size > most {

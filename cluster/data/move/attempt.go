@@ -61,11 +61,11 @@ func (m *Mover) area() string { return m.config.Volumes.AreaPath(worker.MovesAre
 // newAttempt validates the ids in a step, because they become file names.
 func (m *Mover) newAttempt(step task.Move) (*attempt, error) {
 	a := &attempt{directory: filepath.Join(m.area(), step.Attempt)}
-	a.Attempt = task.Attempt{ID: step.Attempt, From: step.Ticket.From, To: step.Ticket.To, Volumes: localVolumes(step.Cargo)}
-	for _, i := range step.Cargo.Instances {
+	a.Attempt = task.Attempt{ID: step.Attempt, From: step.Ticket.From, To: step.Ticket.To, Volumes: localVolumes(step.MoveSet)}
+	for _, i := range step.MoveSet.Instances {
 		a.Instances = append(a.Instances, i.Start.Instance)
 	}
-	for _, s := range step.Cargo.Snapshots {
+	for _, s := range step.MoveSet.Snapshots {
 		a.Snapshots = append(a.Snapshots, s.ID)
 	}
 	for _, id := range idsOf(a.Attempt) {

@@ -39,12 +39,12 @@ func (s *source) begin(ctx context.Context) (result task.Result, err error) {
 
 // describe builds the manifest, and reports whether all running instances move live.
 func (s *source) describe(ctx context.Context) (live bool, err error) {
-	for _, i := range s.request.Cargo.Instances {
+	for _, i := range s.request.MoveSet.Instances {
 		if i.Running && i.Start.Spec.OnExit == cluster.RunOnce {
 			return false, fmt.Errorf("%w: instance %s runs only once, so it cannot be interrupted; wait until it has ended", cluster.ErrConflict, i.Start.Name)
 		}
 	}
-	if s.manifest, err = s.survey(ctx, s.request.Cargo); err != nil {
+	if s.manifest, err = s.survey(ctx, s.request.MoveSet); err != nil {
 		return false, err
 	}
 	for n, p := range s.manifest.Parts {
@@ -53,7 +53,7 @@ func (s *source) describe(ctx context.Context) (live bool, err error) {
 		}
 	}
 	s.manifest.Images = map[string][]string{}
-	for _, i := range s.request.Cargo.Instances {
+	for _, i := range s.request.MoveSet.Instances {
 		if s.manifest.Images[i.Start.Instance], err = s.identifyImage(ctx, i.Start); err != nil {
 			return false, err
 		}
@@ -74,5 +74,5 @@ func (s *source) describe(ctx context.Context) (live bool, err error) {
 		migrating = append(migrating, one.ID)
 	}
 	stops := func(i task.MovingInstance) bool { return i.Running && !slices.Contains(migrating, i.Start.Instance) }
-	return len(migrating) > 0 && !slices.ContainsFunc(s.request.Cargo.Instances, stops), nil
+	return len(migrating) > 0 && !slices.ContainsFunc(s.request.MoveSet.Instances, stops), nil
 }

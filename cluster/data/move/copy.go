@@ -41,12 +41,12 @@ func (s *source) freeze(ctx context.Context) error {
 	if s.attempt.departure != nil {
 		return nil
 	}
-	departure, err := s.host.Freeze(ctx, s.request.Cargo.Instances, localVolumes(s.request.Cargo), s.attempt.cancel)
+	departure, err := s.host.Freeze(ctx, s.request.MoveSet.Instances, localVolumes(s.request.MoveSet), s.attempt.cancel)
 	if err != nil {
 		return err
 	}
 	s.attempt.departure = departure
-	now, err := s.survey(ctx, s.request.Cargo)
+	now, err := s.survey(ctx, s.request.MoveSet)
 	if err == nil && !now.same(s.manifest) {
 		return cluster.WithCause(fmt.Errorf("%w: an instance was started or stopped during the move; try again", cluster.ErrConflict), cluster.CauseInterrupted)
 	}

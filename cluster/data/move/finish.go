@@ -31,14 +31,14 @@ func (s *source) maxPause() time.Duration {
 }
 
 func (s *source) grace(id string) time.Duration {
-	i := s.request.Cargo.Instances[slices.IndexFunc(s.request.Cargo.Instances, func(i task.MovingInstance) bool { return i.Start.Instance == id })]
+	i := s.request.MoveSet.Instances[slices.IndexFunc(s.request.MoveSet.Instances, func(i task.MovingInstance) bool { return i.Start.Instance == id })]
 	return cmp.Or(i.Grace, time.Duration(i.Start.Spec.StopGrace))
 }
 
 // stoppers returns the running instances that the session stops itself. A VM's driver stops a VM.
 func (s *source) stoppers(running func(task.MovingInstance) bool) []task.MovingInstance {
 	vms := s.manifest.ids()
-	return slices.DeleteFunc(slices.Clone(s.request.Cargo.Instances), func(i task.MovingInstance) bool {
+	return slices.DeleteFunc(slices.Clone(s.request.MoveSet.Instances), func(i task.MovingInstance) bool {
 		return !running(i) || slices.Contains(vms, i.Start.Instance)
 	})
 }

@@ -102,11 +102,11 @@ func (m manifest) check(a task.Attempt) error {
 
 // localVolumes returns the ids of the local volumes to move. They include those that the controller
 // believes not to exist yet, because an instance may have created them since.
-func localVolumes(cargo task.Cargo) (ids []string) {
-	for _, v := range cargo.Volumes {
+func localVolumes(set task.MoveSet) (ids []string) {
+	for _, v := range set.Volumes {
 		ids = append(ids, v.Volume)
 	}
-	for _, i := range cargo.Instances {
+	for _, i := range set.Instances {
 		for _, v := range i.Start.Volumes {
 			if v.Storage != cluster.StorageCeph && !slices.Contains(ids, v.ID) {
 				ids = append(ids, v.ID)
@@ -117,9 +117,9 @@ func localVolumes(cargo task.Cargo) (ids []string) {
 }
 
 // survey finds the data to move, without sizes and blueprints.
-func (m *Mover) survey(ctx context.Context, cargo task.Cargo) (found manifest, err error) {
+func (m *Mover) survey(ctx context.Context, set task.MoveSet) (found manifest, err error) {
 	senders := map[string]string{} // by volume: its VM
-	for _, i := range cargo.Instances {
+	for _, i := range set.Instances {
 		if err := m.surveyInstance(ctx, i, &found); err != nil {
 			return found, cluster.Wrap(driver.Classify(err), "instance %s", i.Start.Name)
 		}
@@ -129,10 +129,10 @@ func (m *Mover) survey(ctx context.Context, cargo task.Cargo) (found manifest, e
 			}
 		}
 	}
-	for n, id := range localVolumes(cargo) {
-		o, made := origin{Volume: id, Role: cluster.PartVolume, VM: senders[id], name: "volume " + id}, n < len(cargo.Volumes)
-		if made && cargo.Volumes[n].Name != "" {
-			o.name = "volume " + cargo.Volumes[n].Name
+	for n, id := range localVolumes(set) {
+		o, made := origin{Volume: id, Role: cluster.PartVolume, VM: senders[id], name: "volume " + id}, n < len(set.Volumes)
+		if made && set.Volumes[n].Name != "" {
+			o.name = "volume " + set.Volumes[n].Name
 		}
 		place, err := m.config.Volumes.Find(ctx, id)
 		switch {
@@ -147,7 +147,7 @@ func (m *Mover) survey(ctx context.Context, cargo task.Cargo) (found manifest, e
 		}
 		found.Parts = append(found.Parts, part{origin: o})
 	}
-	for _, s := range cargo.Snapshots {
+	for _, s := range set.Snapshots {
 		directory, err := m.config.Worker.SnapshotDirectory(s.ID)
 		if err == nil && !exists(directory) {
 			err = fmt.Errorf("%w: %s no longer has the data of snapshot %s; delete the snapshot", cluster.ErrNotFound, m.host.Name(), s.ID)

@@ -32,7 +32,7 @@ const lingering = 10 * time.Second
 type target struct {
 	*Mover
 	attempt *attempt
-	cargo   task.Cargo
+	set     task.MoveSet
 
 	link     *transfer.Link
 	control  control
@@ -51,7 +51,7 @@ func (m *Mover) expect(step task.Move) (uint16, error) {
 	if err != nil {
 		return 0, err
 	}
-	t := &target{Mover: m, attempt: a, cargo: step.Cargo, link: link, incoming: map[string]driver.Instance{}}
+	t := &target{Mover: m, attempt: a, set: step.MoveSet, link: link, incoming: map[string]driver.Instance{}}
 	if err := m.open(a, t.run); err != nil {
 		return 0, errors.Join(err, link.Close())
 	}
@@ -134,7 +134,7 @@ func (t *target) accept(ctx context.Context) error {
 	if err := t.manifest.check(t.attempt.Attempt); err != nil {
 		return err
 	}
-	arrival, err := t.host.Reserve(t.cargo.Instances)
+	arrival, err := t.host.Reserve(t.set.Instances)
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (t *target) stage(p part) (place string, err error) {
 // instance, it stages a directory for that instance, even an empty one, so that Install replaces
 // the stale data.
 func (t *target) stageInstances(ctx context.Context) error {
-	for _, i := range t.cargo.Instances {
+	for _, i := range t.set.Instances {
 		id := i.Start.Instance
 		if exists(t.config.Worker.WaitingDirectory(id)) {
 			if err := makeDirectory(t.attempt.path(instancesDir, id)); err != nil {
@@ -251,7 +251,7 @@ func (t *target) stageInstances(ctx context.Context) error {
 // without its image, with a warning.
 func (t *target) fetchImages(ctx context.Context) error {
 	done := notice{Reached: fetched}
-	for _, i := range t.cargo.Instances {
+	for _, i := range t.set.Instances {
 		if t.isLive(i.Start.Instance) {
 			continue
 		}

@@ -18,7 +18,7 @@ type MoveStep string
 const (
 	// MoveExpect makes the target accept one connection with the ticket. It returns Result.Port.
 	MoveExpect MoveStep = "expect"
-	// MoveBegin connects the source, and returns when the target has accepted the cargo and
+	// MoveBegin connects the source, and returns when the target has accepted the MoveSet and
 	// reserved room for it. Nothing has stopped. It returns Result.Live.
 	MoveBegin MoveStep = "begin"
 	// MoveCopy returns when only the last pass is left.
@@ -51,12 +51,12 @@ const (
 // MoveIdle is how long a session waits for its next step.
 const MoveIdle = time.Minute
 
-// Move is a step of an attempt. Only MoveExpect and MoveBegin have a Ticket and a Cargo.
+// Move is a step of an attempt. Only MoveExpect and MoveBegin have a Ticket and a MoveSet.
 type Move struct {
 	Step    MoveStep `json:"step"`
 	Attempt string   `json:"attempt,omitempty"` // id
 	Ticket  Ticket   `json:"ticket,omitzero"`
-	Cargo   Cargo    `json:"cargo,omitzero"`
+	MoveSet MoveSet  `json:"cargo,omitzero"`
 
 	// MoveBegin
 	Address netip.AddrPort      `json:"address,omitzero"` // of the target
@@ -73,8 +73,8 @@ type Ticket struct {
 	Secret string `json:"secret"`
 }
 
-// Cargo is what moves.
-type Cargo struct {
+// MoveSet lists the instances, volumes and snapshots that move together.
+type MoveSet struct {
 	Instances []MovingInstance `json:"instances,omitempty"`
 	// the local volumes that exist, with all fields but ID and Bytes
 	Volumes   []cluster.Part   `json:"volumes,omitempty"`
@@ -106,7 +106,7 @@ type Attempt struct {
 	// the target has put its copy in place; Tokens are those of MoveInstall
 	Installed bool              `json:"installed,omitempty"`
 	Tokens    map[string]uint64 `json:"tokens,omitempty"`
-	// ids of its cargo
+	// ids of the resources that it moves
 	Instances []string `json:"instances,omitempty"`
 	Volumes   []string `json:"volumes,omitempty"`
 	Snapshots []string `json:"snapshots,omitempty"`

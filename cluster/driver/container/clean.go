@@ -56,21 +56,21 @@ func (d *Driver) Clean(ctx context.Context) error {
 	return d.unmountAbandoned(ctx)
 }
 
-// forestallLimit is how long the engine may take for one create.
-const forestallLimit = 20 * time.Second
+// pendingCreateTimeout is how long the engine may take for one create.
+const pendingCreateTimeout = 20 * time.Second
 
-// Forestall makes sure that no container of these instances appears later. A killed launcher may
-// have left creates that the engine still carries out without showing them. But the engine reserves
-// a container's name first. So Forestall takes the names itself, with containers that never start;
-// their image must exist. It is for removing a cluster, before Clean.
-func (d *Driver) Forestall(ctx context.Context, image string, instances []string) error {
+// AwaitPendingCreates makes sure that no container of these instances appears later. A killed
+// launcher may have left creates that the engine still carries out without showing them. But the
+// engine reserves a container's name first. So this method takes the names itself, with containers
+// that never start; their image must exist. It is for removing a cluster, before Clean.
+func (d *Driver) AwaitPendingCreates(ctx context.Context, image string, instances []string) error {
 	errs := make([]error, len(instances))
-	d.each(len(instances), func(i int) { errs[i] = d.forestall(ctx, image, instances[i]) })
+	d.each(len(instances), func(i int) { errs[i] = d.awaitPendingCreate(ctx, image, instances[i]) })
 	return classify("wait for containers that the engine still creates", errors.Join(errs...))
 }
 
-func (d *Driver) forestall(ctx context.Context, image, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, forestallLimit)
+func (d *Driver) awaitPendingCreate(ctx context.Context, image, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, pendingCreateTimeout)
 	defer cancel()
 	labels := map[string]string{LabelCluster: d.config.Cluster, LabelNode: d.config.Node, LabelInstance: id}
 	for {

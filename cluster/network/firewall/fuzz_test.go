@@ -51,11 +51,11 @@ func FuzzElement(f *testing.F) {
 func TestRulesFitTheirUserData(t *testing.T) {
 	site := network.Site{Cluster: "c", Underlay: netip.MustParsePrefix("198.51.100.60/24"), MTU: 1500}
 	site.Underlay6 = []netip.Prefix{netip.MustParsePrefix("2001:db8:ffff:ffff::/64")}
-	node, err := network.NodeImage(site, network.Node{})
+	node, err := network.DesiredNodeState(site, network.Node{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	cnci, err := network.CNCIImage(site, network.CNCI{Domain: "c", Subnet: network.Subnet{
+	cnci, err := network.DesiredCNCIState(site, network.CNCI{Domain: "c", Subnet: network.Subnet{
 		ID: "s", Key: 1, Prefix: netip.MustParsePrefix("172.31.255.248/29"), Gateway: netip.MustParseAddr("172.31.255.249"),
 		Prefix6: netip.MustParsePrefix("fdff:ffff:ffff:ffff::/64"), Gateway6: netip.MustParseAddr("fdff:ffff:ffff:ffff::1")}})
 	if err != nil {

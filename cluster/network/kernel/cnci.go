@@ -153,7 +153,7 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	}
 	site := network.Site{Cluster: c.config.Cluster, Underlay: prefix, Underlay6: prefixes6}
 	// check before asking others about their addresses
-	if _, err := network.CNCIImage(site, wanted); err != nil {
+	if _, err := network.DesiredCNCIState(site, wanted); err != nil {
 		return facts, err
 	}
 	last := wanted
@@ -172,7 +172,7 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 		return facts, err
 	}
 	wanted.Mappings, facts.Unclaimed = claimed.mappings, append(claimed.refused, unable...)
-	image, err := network.CNCIImage(site, wanted)
+	image, err := network.DesiredCNCIState(site, wanted)
 	if err != nil {
 		return facts, err
 	}

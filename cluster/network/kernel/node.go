@@ -115,7 +115,7 @@ func (n *Node) start(ctx context.Context, wanted *network.Node) (facts network.N
 	}
 	mtu = cmp.Or(n.config.MTU, mtu)
 	site := network.Site{Cluster: n.config.Cluster, Underlay: prefix, MTU: mtu, Control: n.config.Control, MovePort: n.config.MovePort, Machine: n.config.Machine}
-	image, err := network.NodeImage(site, *wanted)
+	image, err := network.DesiredNodeState(site, *wanted)
 	if err != nil {
 		return facts, nil, err
 	}

@@ -53,7 +53,7 @@ func images(t *testing.T) map[string]network.Image {
 	}
 	all := map[string]network.Image{"nothing": network.NewImage()}
 	for name, node := range wanted {
-		image, err := network.NodeImage(site, node)
+		image, err := network.DesiredNodeState(site, node)
 		require.NoError(t, err)
 		all[name] = image
 	}
@@ -61,7 +61,7 @@ func images(t *testing.T) map[string]network.Image {
 	with6 := site
 	with6.Underlay6 = []netip.Prefix{Underlay6}
 	for name, site := range map[string]network.Site{"cnci": site, "cnci with a way out": with6} {
-		image, err := network.CNCIImage(site, gateway)
+		image, err := network.DesiredCNCIState(site, gateway)
 		require.NoError(t, err)
 		all[name] = image
 	}

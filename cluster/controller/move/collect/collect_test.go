@@ -118,11 +118,11 @@ func (w *world) run(_ context.Context, node string, request task.Request, _ task
 		result.Installed = has == installed
 	case step == task.MoveForget && has == installed, step == task.MoveRelease && has == sealed:
 		if w.has[node] = settled; step == task.MoveRelease && owner != source {
-			w.Errorf("the source resumes the cargo of node %s", owner)
+			w.Errorf("the source resumes the moveSet of node %s", owner)
 		}
 	case step == task.MoveDrop && has == sealed:
 		if w.has[node] = nothing; owner == source || w.has[target] != installed {
-			w.Errorf("the source drops the cargo of node %s, and the target has %s", owner, w.has[target])
+			w.Errorf("the source drops the moveSet of node %s, and the target has %s", owner, w.has[target])
 		}
 	}
 	if w.fault() {
@@ -177,7 +177,7 @@ func TestAttemptsAreSettledDespiteFaults(t *testing.T) {
 	}
 }
 
-func TestFollowedCargoStartsWithTheInstalledTokens(t *testing.T) {
+func TestFollowedMoveSetStartsWithTheInstalledTokens(t *testing.T) {
 	inWorld(t, sealed, installed, func(w *world) {
 		defer w.lead()()
 		w.expect(nothing, settled, target)

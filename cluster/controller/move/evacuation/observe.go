@@ -30,7 +30,7 @@ func (o observer) situation() situation {
 	for _, group := range o.groups() {
 		if slices.ContainsFunc(group, func(i cluster.Instance) bool { return state.MovesWithData(o.r, o.node, i) }) {
 			c := o.ofInstances(group)
-			s.cargo = append(s.cargo, c)
+			s.items = append(s.items, c)
 			for _, id := range c.volumes {
 				taken[id] = true
 			}
@@ -38,16 +38,16 @@ func (o observer) situation() situation {
 	}
 	for v := range state.Volumes.By(o.r, state.ByNode, o.node.ID) {
 		if state.Losable(v) && !state.Reproducible(o.r, v) && !taken[v.ID] {
-			s.cargo = append(s.cargo, o.ofVolume(v))
+			s.items = append(s.items, o.ofVolume(v))
 		}
 	}
 	for snapshot := range state.Snapshots.By(o.r, state.ByNode, o.node.ID) {
 		if snapshot.State == cluster.CopyReady || snapshot.State == cluster.CopyPending || snapshot.State == cluster.CopyRunning {
-			s.cargo = append(s.cargo, o.ofSnapshot(snapshot))
+			s.items = append(s.items, o.ofSnapshot(snapshot))
 		}
 	}
-	for k := range s.cargo {
-		o.addMoves(&s.cargo[k])
+	for k := range s.items {
+		o.addMoves(&s.items[k])
 	}
 	return s
 }
@@ -85,8 +85,8 @@ func (o observer) groups() (groups [][]cluster.Instance) {
 	return groups
 }
 
-func (o observer) ofInstances(group []cluster.Instance) cargo {
-	c := cargo{stage: instances, request: move.Request{Instance: group[0].ID}, restartable: true}
+func (o observer) ofInstances(group []cluster.Instance) item {
+	c := item{stage: instances, request: move.Request{Instance: group[0].ID}, restartable: true}
 	for _, i := range group {
 		c.ids = append(c.ids, i.ID)
 		c.members = append(c.members, cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant})
@@ -105,8 +105,8 @@ func (o observer) ofInstances(group []cluster.Instance) cargo {
 	return c
 }
 
-func (o observer) ofVolume(v cluster.Volume) cargo {
-	c := cargo{stage: volumes, request: move.Request{Volume: v.ID}, ids: []string{v.ID}}
+func (o observer) ofVolume(v cluster.Volume) item {
+	c := item{stage: volumes, request: move.Request{Volume: v.ID}, ids: []string{v.ID}}
 	c.members = []cluster.Stay{{Noun: "volume", Name: state.VolumeName(v), Tenant: v.Tenant}}
 	if v.State != cluster.VolumeAvailable || busy(v) {
 		i, _ := state.PeekInstance(o.r, v.Instance) // it is being deleted, or has no node
@@ -117,8 +117,8 @@ func (o observer) ofVolume(v cluster.Volume) cargo {
 
 func busy(v cluster.Volume) bool { return v.Growing || v.Restoring != "" || v.Arriving != "" }
 
-func (o observer) ofSnapshot(s cluster.Snapshot) cargo {
-	c := cargo{stage: snapshots, request: move.Request{Snapshot: s.ID}, ids: []string{s.ID}}
+func (o observer) ofSnapshot(s cluster.Snapshot) item {
+	c := item{stage: snapshots, request: move.Request{Snapshot: s.ID}, ids: []string{s.ID}}
 	c.members = []cluster.Stay{{Noun: "snapshot", Name: s.Name, Tenant: s.Tenant}}
 	if s.Subject.Instance != nil {
 		c.original = append(c.original, s.Subject.Instance.ID)
@@ -134,12 +134,12 @@ func (o observer) ofSnapshot(s cluster.Snapshot) cargo {
 
 // noteChange records when an item entered a transitional state, or the time of the request if that
 // is later.
-func (o observer) noteChange(c *cargo, since time.Time) {
+func (o observer) noteChange(c *item, since time.Time) {
 	c.changing = slices.MaxFunc([]time.Time{c.changing, since, o.node.Requested}, time.Time.Compare)
 }
 
 // addMoves adds an item's current and earlier moves, and whether another may begin.
-func (o observer) addMoves(c *cargo) {
+func (o observer) addMoves(c *item) {
 	failedOn := map[string]int{} // by target, also before the request
 	for m := range state.Moves.By(o.r, state.ByOriginal, c.ids[0]) {
 		switch {
@@ -196,7 +196,7 @@ func servicesOf(r store.Reader, instances []string) (ids []string) {
 
 // besideOriginal returns the node of a snapshot's original if that can take it, because a rollback
 // needs both on one node.
-func (o observer) besideOriginal(c cargo) string {
+func (o observer) besideOriginal(c item) string {
 	for _, id := range c.original {
 		i, _ := state.PeekInstance(o.r, id)
 		v, _ := state.PeekVolume(o.r, c.members[0].Tenant, id)

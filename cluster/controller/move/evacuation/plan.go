@@ -44,8 +44,8 @@ const (
 	snapshots
 )
 
-// cargo is one item of an evacuation: a group of instances, a volume or a snapshot.
-type cargo struct {
+// item is what one move of an evacuation takes: a group of instances, a volume or a snapshot.
+type item struct {
 	stage    stage
 	request  move.Request
 	ids      []string       // of the instances, or of the volume or snapshot
@@ -65,14 +65,14 @@ type cargo struct {
 // situation is all that the next steps of an evacuation depend on.
 type situation struct {
 	ready bool           // the node is connected, and takes nothing new
-	cargo []cargo        // in order of stages
+	items []item         // in order of stages
 	moves []cluster.Move // the unfinished ones from and to the node
 	now   time.Time
 }
 
 // decision is what to do next, and what to tell the operator.
 type decision struct {
-	begin    []cargo  // in order of preference
+	begin    []item   // in order of preference
 	room     int      // how many of them may begin
 	withdraw []string // ids of moves
 	restart  []string // ids of instances that leave as without data
@@ -86,7 +86,7 @@ type decision struct {
 func plan(s situation) (d decision) {
 	d.room = maxMoves - len(s.moves)
 	stays, counted, current := map[string]string{}, map[string]bool{}, snapshots
-	for _, c := range s.cargo {
+	for _, c := range s.items {
 		reason, cause, until := c.obstacle(s.now, stays)
 		if until.After(s.now) && (d.due.IsZero() || until.Before(d.due)) {
 			d.due = until
@@ -130,7 +130,7 @@ func plan(s situation) (d decision) {
 }
 
 // noteWait records why an item waits, if it is the first that has a reason.
-func (d *decision) noteWait(c cargo, reason string) {
+func (d *decision) noteWait(c item, reason string) {
 	if d.remaining.Waiting == "" && reason != "" {
 		d.remaining.Waiting = c.name() + ": " + reason
 	}
@@ -142,16 +142,16 @@ func ours(m cluster.Move) bool {
 }
 
 // awaitsOriginal reports whether a snapshot's instance or volume has yet to move.
-func (s situation) awaitsOriginal(snapshot cargo) bool {
-	return len(snapshot.original) > 0 && slices.ContainsFunc(s.cargo, func(c cargo) bool {
+func (s situation) awaitsOriginal(snapshot item) bool {
+	return len(snapshot.original) > 0 && slices.ContainsFunc(s.items, func(c item) bool {
 		return slices.ContainsFunc(snapshot.original, func(id string) bool { return slices.Contains(c.ids, id) || slices.Contains(c.volumes, id) })
 	})
 }
 
-func (c cargo) name() string { return cmp.Or(c.members[0].Noun, "instance") + " " + c.members[0].Name }
+func (c item) name() string { return cmp.Or(c.members[0].Noun, "instance") + " " + c.members[0].Name }
 
 // refusalReason is the text of the refusal, if any, without its class.
-func (c cargo) refusalReason() string {
+func (c item) refusalReason() string {
 	if c.refusal == nil {
 		return ""
 	}
@@ -160,7 +160,7 @@ func (c cargo) refusalReason() string {
 
 // obstacle says why an item stays; the reason is empty if it moves or only waits. until is when
 // that changes by itself. stays has the names of the earlier items that stay, by id.
-func (c cargo) obstacle(now time.Time, stays map[string]string) (reason string, cause cluster.Cause, until time.Time) {
+func (c item) obstacle(now time.Time, stays map[string]string) (reason string, cause cluster.Cause, until time.Time) {
 	for _, id := range c.original {
 		if name, found := stays[id]; found {
 			return "it stays with " + name + ", so that a rollback keeps working", cluster.CauseUnmovable, until
@@ -181,7 +181,7 @@ func (c cargo) obstacle(now time.Time, stays map[string]string) (reason string, 
 }
 
 // failure returns the obstacle that results from an item's last failed or cancelled move.
-func (c cargo) failure(now time.Time) (reason string, cause cluster.Cause, until time.Time) {
+func (c item) failure(now time.Time) (reason string, cause cluster.Cause, until time.Time) {
 	if len(c.failures) == 0 {
 		return "", "", until
 	}

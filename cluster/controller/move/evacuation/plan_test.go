@@ -12,33 +12,33 @@ import (
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 
-func item(stage stage, name string, edits ...func(*cargo)) cargo {
-	c := cargo{stage: stage, ids: []string{name}, members: []cluster.Stay{{Name: name}}}
+func newItem(stage stage, name string, edits ...func(*item)) item {
+	c := item{stage: stage, ids: []string{name}, members: []cluster.Stay{{Name: name}}}
 	for _, edit := range edits {
 		edit(&c)
 	}
 	return c
 }
 
-func moving(phase cluster.MovePhase, byEvacuation bool) func(*cargo) {
-	return func(c *cargo) { c.move = &cluster.Move{ID: c.ids[0], Phase: phase, Evacuation: byEvacuation} }
+func moving(phase cluster.MovePhase, byEvacuation bool) func(*item) {
+	return func(c *item) { c.move = &cluster.Move{ID: c.ids[0], Phase: phase, Evacuation: byEvacuation} }
 }
 
-func ended(phase cluster.MovePhase, cause cluster.Cause, ago time.Duration) func(*cargo) {
-	return func(c *cargo) {
+func ended(phase cluster.MovePhase, cause cluster.Cause, ago time.Duration) func(*item) {
+	return func(c *item) {
 		c.failures = append(c.failures, cluster.Move{Phase: phase, Cause: cause, Finished: noon.Add(-ago)})
 	}
 }
 
-func failed(ago time.Duration) func(*cargo) {
+func failed(ago time.Duration) func(*item) {
 	return ended(cluster.MoveFailed, cluster.CauseInterrupted, ago)
 }
 
-func heldUp(overdueIn time.Duration) func(*cargo) {
-	return func(c *cargo) { c.turn = service.Turn{Obstacle: "unready", Overdue: noon.Add(overdueIn)} }
+func heldUp(overdueIn time.Duration) func(*item) {
+	return func(c *item) { c.turn = service.Turn{Obstacle: "unready", Overdue: noon.Add(overdueIn)} }
 }
 
-func of(original string) func(*cargo) { return func(c *cargo) { c.original = []string{original} } }
+func of(original string) func(*item) { return func(c *item) { c.original = []string{original} } }
 
 func describe(d decision) string {
 	var words []string
@@ -64,53 +64,53 @@ func describe(d decision) string {
 }
 
 func TestPlan(t *testing.T) {
-	refused := func(c *cargo) { c.refusal = fmt.Errorf("%w: no room", cluster.ErrConflict) }
-	starting := func(c *cargo) { c.changing = noon.Add(-time.Minute) }
-	stuck := func(c *cargo) { c.changing = noon.Add(-time.Hour) }
-	inCeph := func(c *cargo) { c.restartable = true }
-	queued := func(c *cargo) { c.turn.Obstacle = "another moves first" }
+	refused := func(c *item) { c.refusal = fmt.Errorf("%w: no room", cluster.ErrConflict) }
+	starting := func(c *item) { c.changing = noon.Add(-time.Minute) }
+	stuck := func(c *item) { c.changing = noon.Add(-time.Hour) }
+	inCeph := func(c *item) { c.restartable = true }
+	queued := func(c *item) { c.turn.Obstacle = "another moves first" }
 	notLive := ended(cluster.MoveFailed, cluster.CauseNotLive, time.Minute)
-	db := func(edits ...func(*cargo)) cargo { return item(instances, "db", edits...) }
-	data, old := item(volumes, "data"), item(snapshots, "old")
+	db := func(edits ...func(*item)) item { return newItem(instances, "db", edits...) }
+	data, old := newItem(volumes, "data"), newItem(snapshots, "old")
 
 	for name, test := range map[string]struct {
-		cargo   []cargo
+		items   []item
 		others  []cluster.Move
 		unready bool
 		want    string
 	}{
-		"instances first":              {cargo: []cargo{db(), item(instances, "vm"), data, old}, want: "begin db, begin vm, 4 left"},
-		"volumes wait for their moves": {cargo: []cargo{db(moving(cluster.MoveCopying, true)), data}, want: "2 left"},
-		"then volumes":                 {cargo: []cargo{data, old}, want: "begin data, 2 left"},
-		"then snapshots":               {cargo: []cargo{old}, want: "begin old, 1 left"},
-		"the node is not connected":    {cargo: []cargo{db()}, unready: true, want: "1 left"},
+		"instances first":              {items: []item{db(), newItem(instances, "vm"), data, old}, want: "begin db, begin vm, 4 left"},
+		"volumes wait for their moves": {items: []item{db(moving(cluster.MoveCopying, true)), data}, want: "2 left"},
+		"then volumes":                 {items: []item{data, old}, want: "begin data, 2 left"},
+		"then snapshots":               {items: []item{old}, want: "begin old, 1 left"},
+		"the node is not connected":    {items: []item{db()}, unready: true, want: "1 left"},
 		"the source still has a copy":  {others: []cluster.Move{{Phase: cluster.MoveCommitted}}, want: "1 left"},
 
-		"a refusal holds up nothing else": {cargo: []cargo{db(refused), data}, want: "begin data, db stays unmovable, 1 left"},
-		"a refusal may pass":              {cargo: []cargo{db(refused, starting)}, want: "wait for instance db: no room, due in 4m0s, 1 left"},
-		"a refusal has not passed":        {cargo: []cargo{db(refused, stuck)}, want: "db stays unmovable, 0 left"},
+		"a refusal holds up nothing else": {items: []item{db(refused), data}, want: "begin data, db stays unmovable, 1 left"},
+		"a refusal may pass":              {items: []item{db(refused, starting)}, want: "wait for instance db: no room, due in 4m0s, 1 left"},
+		"a refusal has not passed":        {items: []item{db(refused, stuck)}, want: "db stays unmovable, 0 left"},
 
-		"backoff":             {cargo: []cargo{db(failed(time.Minute))}, want: "db stays unmovable, due in 4m0s, 0 left"},
-		"retry":               {cargo: []cargo{db(failed(firstBackoff))}, want: "begin db, 1 left"},
-		"the backoff doubles": {cargo: []cargo{db(failed(time.Hour), failed(time.Minute))}, want: "db stays unmovable, due in 9m0s, 0 left"},
-		"up to a limit":       {cargo: []cargo{db(failed(0), failed(0), failed(0), failed(0), failed(0))}, want: "db stays unmovable, due in 1h0m0s, 0 left"},
-		"cancelled for good":  {cargo: []cargo{db(ended(cluster.MoveCancelled, "", 24*time.Hour))}, want: "db stays unmovable, 0 left"},
+		"backoff":             {items: []item{db(failed(time.Minute))}, want: "db stays unmovable, due in 4m0s, 0 left"},
+		"retry":               {items: []item{db(failed(firstBackoff))}, want: "begin db, 1 left"},
+		"the backoff doubles": {items: []item{db(failed(time.Hour), failed(time.Minute))}, want: "db stays unmovable, due in 9m0s, 0 left"},
+		"up to a limit":       {items: []item{db(failed(0), failed(0), failed(0), failed(0), failed(0))}, want: "db stays unmovable, due in 1h0m0s, 0 left"},
+		"cancelled for good":  {items: []item{db(ended(cluster.MoveCancelled, "", 24*time.Hour))}, want: "db stays unmovable, 0 left"},
 
-		"not live, with a local disk": {cargo: []cargo{db(notLive)}, want: "db stays not-live, due in 4m0s, 0 left"},
-		"not live, in Ceph":           {cargo: []cargo{db(notLive, inCeph)}, want: "restart db, 1 left"},
-		"interrupted, in Ceph":        {cargo: []cargo{db(failed(0), inCeph)}, want: "db stays unmovable, due in 5m0s, 0 left"},
+		"not live, with a local disk": {items: []item{db(notLive)}, want: "db stays not-live, due in 4m0s, 0 left"},
+		"not live, in Ceph":           {items: []item{db(notLive, inCeph)}, want: "restart db, 1 left"},
+		"interrupted, in Ceph":        {items: []item{db(failed(0), inCeph)}, want: "db stays unmovable, due in 5m0s, 0 left"},
 
-		"another replica moves":         {cargo: []cargo{db(queued)}, want: "wait for instance db: another moves first, 1 left"},
-		"a service holds up no volume":  {cargo: []cargo{db(heldUp(time.Minute)), data}, want: "begin data, wait for instance db: unready, due in 1m0s, 2 left"},
-		"a service is overdue":          {cargo: []cargo{db(heldUp(0))}, want: "db stays unmovable, 0 left"},
-		"the turn is lost":              {cargo: []cargo{db(heldUp(0), moving(cluster.MoveCopying, true))}, want: "withdraw db, 1 left"},
-		"the last pass is not undone":   {cargo: []cargo{db(heldUp(0), moving(cluster.MoveFinishing, true))}, want: "1 left"},
-		"an operator's move is not":     {cargo: []cargo{db(heldUp(0), moving(cluster.MoveCopying, false))}, want: "1 left"},
-		"a snapshot awaits its subject": {cargo: []cargo{db(queued), item(snapshots, "own", of("db")), old}, want: "begin old, wait for instance db: another moves first, 3 left"},
-		"a snapshot stays with it":      {cargo: []cargo{db(refused), item(snapshots, "own", of("db"))}, want: "db stays unmovable, own stays unmovable, 0 left"},
+		"another replica moves":         {items: []item{db(queued)}, want: "wait for instance db: another moves first, 1 left"},
+		"a service holds up no volume":  {items: []item{db(heldUp(time.Minute)), data}, want: "begin data, wait for instance db: unready, due in 1m0s, 2 left"},
+		"a service is overdue":          {items: []item{db(heldUp(0))}, want: "db stays unmovable, 0 left"},
+		"the turn is lost":              {items: []item{db(heldUp(0), moving(cluster.MoveCopying, true))}, want: "withdraw db, 1 left"},
+		"the last pass is not undone":   {items: []item{db(heldUp(0), moving(cluster.MoveFinishing, true))}, want: "1 left"},
+		"an operator's move is not":     {items: []item{db(heldUp(0), moving(cluster.MoveCopying, false))}, want: "1 left"},
+		"a snapshot awaits its subject": {items: []item{db(queued), newItem(snapshots, "own", of("db")), old}, want: "begin old, wait for instance db: another moves first, 3 left"},
+		"a snapshot stays with it":      {items: []item{db(refused), newItem(snapshots, "own", of("db"))}, want: "db stays unmovable, own stays unmovable, 0 left"},
 	} {
-		s := situation{ready: !test.unready, cargo: test.cargo, moves: test.others, now: noon}
-		for _, c := range test.cargo {
+		s := situation{ready: !test.unready, items: test.items, moves: test.others, now: noon}
+		for _, c := range test.items {
 			if c.move != nil {
 				s.moves = append(s.moves, *c.move)
 			}

@@ -53,7 +53,7 @@ func StatusOf(r store.Reader, overcommit cluster.Overcommit, n cluster.Node) Sta
 	s := observer{r, overcommit, n}.situation()
 	d := plan(s)
 	status := Status{Instances: map[string]bool{}, Staying: d.staying, Remaining: d.remaining}
-	for _, c := range s.cargo {
+	for _, c := range s.items {
 		for _, member := range c.members {
 			status.Instances[member.Instance] = c.stage == instances
 		}

@@ -50,10 +50,10 @@ func round(ctx context.Context, env loop.Env) (due time.Time, err error) {
 	return due, err
 }
 
-// errOutdated ends a transaction whose plan no longer holds. The change causes another round.
+// errOutdated ends a transaction whose plan is out of date. The change causes another round.
 var errOutdated = errors.New("the plan is outdated")
 
-// apply writes a decision. Each step is a transaction, so one that fails holds up no other.
+// apply writes a decision. Each step is a transaction, so one that fails blocks no other.
 func apply(ctx context.Context, env loop.Env, planned cluster.Node, d decision) (problem error) {
 	step := func(change func(store.Tx, cluster.Node) error) bool {
 		_, err := env.Store.Update(ctx, func(tx store.Tx) error {
@@ -82,7 +82,7 @@ func apply(ctx context.Context, env loop.Env, planned cluster.Node, d decision) 
 	return problem
 }
 
-func begin(tx store.Tx, overcommit cluster.Overcommit, n cluster.Node, c cargo) error {
+func begin(tx store.Tx, overcommit cluster.Overcommit, n cluster.Node, c item) error {
 	m, err := move.Preview(tx, overcommit, c.request)
 	if err != nil || m.From != n.ID { // an earlier step has used the capacity, or begun this move
 		return errOutdated

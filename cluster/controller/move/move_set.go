@@ -19,9 +19,9 @@ const (
 	maxSnapshots = 32
 )
 
-// cargo is the set of resources that a move transfers: its subject, and everything that must share
-// a node with it. Its lists are sorted by id.
-type cargo struct {
+// moveSet is the set of resources that a move transfers: its subject, and everything that must
+// share a node with it. Its lists are sorted by id.
+type moveSet struct {
 	tenant string
 	name   string // of the subject: instance db
 	from   string // id of its node
@@ -41,26 +41,26 @@ var errSubjectGone = state.Conflictf("it was deleted during the move; if an upda
 // gather collects the resources that move with a subject, for the move with the given id. It adds
 // no row to a transaction's read set. It returns ErrNotFound if the subject of a new move does not
 // exist, and ErrConflict if it cannot move.
-func gather(r store.Reader, subject, move string) (cargo, error) {
+func gather(r store.Reader, subject, move string) (moveSet, error) {
 	g := &closure{r: r, seen: map[string]bool{}}
 	if err := g.addSubject(subject); move != "" && errors.Is(err, cluster.ErrNotFound) {
-		return g.cargo, errSubjectGone
+		return g.moveSet, errSubjectGone
 	} else if err != nil {
-		return g.cargo, err
+		return g.moveSet, err
 	}
 	for k := 0; k < len(g.queue) && g.rows() <= maxRows; k++ {
 		g.queue[k]()
 	}
 	bytes := jsonBytes(g.instances) + jsonBytes(g.unplaced) + jsonBytes(g.volumes) + jsonBytes(g.disks)
 	if g.rows() > maxRows || bytes > maxBytes {
-		return g.cargo, state.Conflictf("%s must share its node with more than one move can take (%d instances and volumes, or %d KiB of their definitions); "+
+		return g.moveSet, state.Conflictf("%s must share its node with more than one move can take (%d instances and volumes, or %d KiB of their definitions); "+
 			"delete some, or scale their services down", g.name, maxRows, maxBytes>>10)
 	}
 	g.addSnapshots(move, bytes)
 	sortByID(state.Instances, g.instances, g.unplaced)
 	sortByID(state.Volumes, g.volumes, g.disks)
 	sortByID(state.Snapshots, g.snapshots)
-	return g.cargo, g.check(r, move)
+	return g.moveSet, g.check(r, move)
 }
 
 func sortByID[T any](table *state.Owned[T], lists ...[]T) {
@@ -81,16 +81,16 @@ func jsonBytes(rows any) int {
 	return len(data)
 }
 
-func (c cargo) rows() int {
+func (c moveSet) rows() int {
 	return len(c.instances) + len(c.unplaced) + len(c.volumes) + len(c.disks) + len(c.snapshots)
 }
 
-func (c cargo) ids() []string {
+func (c moveSet) ids() []string {
 	return slices.Concat(idsOf(state.Instances, c.instances), idsOf(state.Volumes, c.volumes), idsOf(state.Snapshots, c.snapshots))
 }
 
 // list copies the resources' ids and the warnings into a move.
-func (c cargo) list(m *cluster.Move) {
+func (c moveSet) list(m *cluster.Move) {
 	m.Instances, m.Volumes, m.Snapshots = idsOf(state.Instances, c.instances), idsOf(state.Volumes, c.volumes), idsOf(state.Snapshots, c.snapshots)
 	m.Warnings = nil
 	if warning := c.scratchWarning(); warning != "" {
@@ -102,7 +102,7 @@ func (c cargo) list(m *cluster.Move) {
 }
 
 // scratchWarning is empty unless an instance leaves a root file system behind.
-func (c cargo) scratchWarning() string {
+func (c moveSet) scratchWarning() string {
 	names := []string{}
 	for _, i := range c.instances {
 		if i.Kind != cluster.KindVM && state.HasLocalFiles(i) {
@@ -122,7 +122,7 @@ func (c cargo) scratchWarning() string {
 
 // closure computes the transitive closure of the resources that must share a node.
 type closure struct {
-	cargo
+	moveSet
 	r     store.Reader
 	seen  map[string]bool
 	queue []func()

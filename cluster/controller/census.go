@@ -8,8 +8,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Holdings is what there is in the cluster, counted for metrics.
-type Holdings struct {
+// Census counts the cluster's resources, for metrics.
+type Census struct {
 	Nodes     []cluster.Node // as they are stored, with Limit and Allocated
 	Instances map[InstanceGroup]int
 	// active instances that are kept from their work
@@ -31,10 +31,10 @@ type InstanceGroup struct {
 	State cluster.State
 }
 
-// Holdings counts what this controller knows, also while the store does not answer.
-func (c *Controller) Holdings() Holdings {
+// Census counts what this controller knows, also while the store does not answer.
+func (c *Controller) Census() Census {
 	r := c.store.Latest()
-	now := Holdings{Instances: map[InstanceGroup]int{}}
+	now := Census{Instances: map[InstanceGroup]int{}}
 	promised := map[string]cluster.Resources{}
 	for i := range state.Instances.All(r) {
 		now.Instances[InstanceGroup{i.Kind, i.State}]++
