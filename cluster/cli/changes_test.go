@@ -29,7 +29,7 @@ func TestLifeOfInstances(t *testing.T) {
 	state("web-3", "pending active")
 	works(t, "start", "instances", "web-1")
 	state("web-1", "pending active")
-	refuses(t, 9, []string{"restart", "instance", "web-1", "--timeout", "100ms"}, "web-1 is not there yet: it is pending")
+	refuses(t, 9, []string{"restart", "instance", "web-1", "--timeout", "100ms"}, "timed out waiting for web-1: it is pending")
 	if s := ciao(t, "delete", "instance", "web-1", "web-2", "--wait", "--timeout", "30s"); s.code != 0 || s.out != "" || s.err != "2 instances deleted\n" {
 		t.Errorf("delete: %+v", s)
 	}
@@ -46,8 +46,8 @@ func TestWaitForInstances(t *testing.T) {
 	if got := works(t, "wait", "instance", "web-1", "--for", "stopped", "-f", "{{.name}} {{.state}}"); got != "web-1 stopped\n" {
 		t.Errorf("waited for %q", got)
 	}
-	refuses(t, 9, []string{"wait", "instance", "web-2", "--timeout", "100ms"}, "web-2 is not there yet: it is pending")
-	refuses(t, 9, []string{"wait", "instance", "web-2", "--for", "deleted", "--timeout", "100ms"}, "web-2 is not there yet")
+	refuses(t, 9, []string{"wait", "instance", "web-2", "--timeout", "100ms"}, "timed out waiting for web-2: it is pending")
+	refuses(t, 9, []string{"wait", "instance", "web-2", "--for", "deleted", "--timeout", "100ms"}, "timed out waiting for web-2")
 	refuses(t, 3, []string{"wait", "instance", "nobody"}, `"nobody"`)
 	refuses(t, 2, []string{"wait", "instance", "web-1", "--for", "gone"}, "it is active, deleted, ready, stopped, succeeded")
 	refuses(t, 4, []string{"wait", "instance", "web-1", "--for", "succeeded"}, "web-1 has not succeeded, it is stopped")
@@ -76,8 +76,8 @@ func TestEachOfSeveralIsTried(t *testing.T) {
 func TestWaiting(t *testing.T) {
 	parallel(t)
 	start(t)
-	refuses(t, 9, []string{"create", "instance", "busybox", "--name", "web", "--wait", "--timeout", "100ms"}, "instance web is not there yet: it is pending", "ciao list events")
-	refuses(t, 9, []string{"create", "instance", "busybox", "--instances", "4", "--wait", "--timeout", "100ms"}, "4 of 4 instances are not there yet")
+	refuses(t, 9, []string{"create", "instance", "busybox", "--name", "web", "--wait", "--timeout", "100ms"}, "timed out waiting for web: it is pending", "ciao list events")
+	refuses(t, 9, []string{"create", "instance", "busybox", "--instances", "4", "--wait", "--timeout", "100ms"}, "timed out waiting for 4 of 4 instances")
 	works(t, "show", "instance", "web")
 
 	ctx, interrupt := context.WithCancel(t.Context())

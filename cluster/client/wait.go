@@ -59,9 +59,9 @@ func Succeeded(instance api.Instance, gone bool) (bool, error) {
 // Deleted waits for an instance to be gone.
 func Deleted(_ api.Instance, gone bool) (bool, error) { return gone, nil }
 
-// Wait follows instances until each has got where reached wants it, and returns them as they were
+// Wait follows instances until each satisfies reached, and returns them as they were
 // then. progress, which may be nil, is called with every change. When the deadline of ctx passes
-// first, the error is of class cluster.ErrTimeout and names one that is not there yet; a controller
+// first, the error is of class cluster.ErrTimeout and names one that is still awaited; a controller
 // that goes away meanwhile is waited for.
 func (c *Client) Wait(ctx context.Context, wanted []api.Instance, reached Reached, progress func(api.Instance)) ([]api.Instance, error) {
 	w := waiting{client: c, reached: reached, progress: progress, latest: make(map[string]api.Instance, len(wanted)), open: make(map[string]bool, len(wanted))}
@@ -83,7 +83,7 @@ type waiting struct {
 	reached  Reached
 	progress func(api.Instance)
 	latest   map[string]api.Instance
-	open     map[string]bool // ids that are not there yet
+	open     map[string]bool // ids that are still awaited
 }
 
 // run follows the changes until nobody is waited for. A controller that is away for a while is
@@ -173,7 +173,7 @@ func (w *waiting) see(instance api.Instance, gone bool) error {
 	return nil
 }
 
-// late says who is not there yet; of several, the first by name.
+// late returns the error of a wait that has run out. It describes the first open instance by name.
 func (w *waiting) late(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return context.Cause(ctx)
@@ -182,9 +182,16 @@ func (w *waiting) late(ctx context.Context) error {
 		return cmp.Compare(w.latest[a].Name, w.latest[b].Name)
 	})]
 	if len(w.latest) == 1 {
-		return failed(cluster.ErrTimeout, "instance %s is not there yet: it is %s (%s)", last.Name, last.State, reason(last))
+		return failed(cluster.ErrTimeout, "timed out waiting for %s: %s", last.Name, obstacle(last))
 	}
-	return failed(cluster.ErrTimeout, "%d of %d instances are not there yet; %s is %s (%s)", len(w.open), len(w.latest), last.Name, last.State, reason(last))
+	return failed(cluster.ErrTimeout, "timed out waiting for %d of %d instances, including %s: %s", len(w.open), len(w.latest), last.Name, obstacle(last))
+}
+
+func obstacle(instance api.Instance) string {
+	if instance.State == cluster.Missing {
+		return cmp.Or(instance.Reason, "its node is unreachable")
+	}
+	return "it is " + string(instance.State) + " (" + reason(instance) + ")"
 }
 
 func reason(instance api.Instance) string {

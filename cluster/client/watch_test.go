@@ -224,13 +224,13 @@ func TestWaitIsBounded(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		_, err := c.Wait(ctx, created[:1], client.Active, nil)
-		wants(t, err, cluster.ErrTimeout, "web-1 is not there yet: it is pending", "ciao list events")
+		wants(t, err, cluster.ErrTimeout, "timed out waiting for web-1: it is pending", "ciao list events")
 	})
 	t.Run("many", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		_, err := c.Wait(ctx, created, client.Active, nil)
-		wants(t, err, cluster.ErrTimeout, "2 of 2 instances are not there yet; web-1 is pending")
+		wants(t, err, cluster.ErrTimeout, "2 of 2 instances, including web-1: it is pending")
 	})
 	t.Run("cancelled", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
