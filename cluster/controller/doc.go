@@ -1,5 +1,5 @@
-// Package controller holds the use cases of a cluster: it checks a request, writes what is wanted,
-// and reads it back.
+// Package controller implements the use cases of a cluster: it validates requests, stores the
+// desired state, and answers queries.
 //
 // A use case writes into the store in one transaction, with its reservations of quota, names and
 // addresses, and returns. Package reconciler carries out what the store says is wanted; the two

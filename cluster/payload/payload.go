@@ -1,6 +1,6 @@
-// Package payload holds the bodies of SSNTP frames, one type per operand, in CBOR (RFC 8949). Peers
-// of neighbouring versions understand each other, commands can be repeated and arrive late, and
-// Decode never panics and bounds its memory. Start reading at [Start] in commands.go.
+// Package payload defines the bodies of SSNTP frames, one type per operand, in CBOR (RFC 8949).
+// Peers of neighbouring versions understand each other, commands can be repeated and arrive late,
+// and Decode never panics and bounds its memory. Start reading at [Start] in commands.go.
 //
 // Fields have small integer keys, so they can be renamed. Texts come from other machines: bound
 // them before you show or store them.

@@ -1,4 +1,4 @@
-// Package quota computes what tenants hold, and refuses what their quotas do not allow. A request
+// Package quota computes tenants' usage, and refuses what their quotas do not allow. A request
 // is granted as a whole or refused with every quota that it exceeds. Start reading at [Reserve] and
 // [Sub].
 //

@@ -1,6 +1,7 @@
-// Package failover is the control loop that gives a subnet a stand-in while the node of its CNCI is
-// dead, and removes the stand-in when that CNCI is back (ADR 46). It also moves missing VMs with
-// `restart: any-node` to other nodes; see vms.go.
+// Package failover is the control loop that reacts to a dead node without an operator: it starts
+// stand-ins for the node's CNCIs, and restarts its VMs with `restart: any-node` elsewhere. A
+// stand-in is removed when its CNCI is back (ADR 46). Package replacement handles planned
+// maintenance, and package recovery nodes that are lost for good.
 //
 // The reconciler records a lost agent in Instance.AgentLost, and clears that when the agent has
 // applied the present configuration. It leads the paths to the CNCI that state.ServingCNCI names.

@@ -1,7 +1,7 @@
-// Package loop is what the controller's control loops share. A loop is a package with a pure plan
-// and a Run of type [Func]. It reads and writes the tables of package state, and talks to other
-// loops only through them. The leader starts every loop anew for each term, so a loop must be able
-// to continue from the store alone.
+// Package loop runs the rounds of control loops, and their calls to nodes. A loop is a package with
+// a pure plan and a Run of type [Func]. It reads and writes the tables of package state, and talks
+// to other loops only through them. The leader starts every loop anew for each term, so a loop must
+// be able to continue from the store alone.
 package loop
 
 import (

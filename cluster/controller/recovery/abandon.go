@@ -1,7 +1,7 @@
-// Package recovery releases instances and volumes from lost nodes, and on request restores their
-// data from backups. It only changes rows: the reconciler places the instances, and the restore
-// loop fetches the data. Start reading at [Abandon]; [Relocate] applies it to every node of a
-// cluster, and [FailOver] to one VM.
+// Package recovery frees instances and volumes from nodes that are lost for good, and chooses the
+// backups that package restore then puts back, if the operator asks for that. It only changes rows:
+// the reconciler places the instances, and the restore loop fetches the data. Start reading at
+// [Abandon]; [Relocate] applies it to every node of a cluster, and [FailOver] to one VM.
 //
 // With a restore, no instance starts without data that it had. Either the data gets a Restore in
 // the transaction that frees the instance, or the instance stays stopped or failed, and the

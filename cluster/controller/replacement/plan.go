@@ -1,4 +1,5 @@
-// Package replacement is the loop that moves instances with drain: start-first off evacuated nodes.
+// Package replacement is the control loop for planned maintenance that replaces instances with
+// `drain: start-first` while their evacuated node still works. Package failover handles dead nodes.
 // A copy of the instance starts elsewhere, and once that is active the original is stopped and
 // deleted. Each step is one transaction over both rows, so after a crash one of the two is there,
 // and the rows say which:

@@ -1,7 +1,8 @@
-// Package restore is the control loop that executes restores, which package subject creates. It
-// stops the instances that use the targets, waits for a snapshot of the old data, and tells a node
-// to replace that data. No instance starts with a target meanwhile, or after a failure that left
-// the target without data. Start reading at plan.
+// Package restore is the control loop that puts the data of a snapshot, backup or deletion back
+// into volumes and instances. Package subject creates its work, for a user or for package recovery.
+// The loop stops the instances that use the targets, waits for a snapshot of the old data, and
+// tells a node to replace that data. No instance starts with a target meanwhile, or after a failure
+// that left the target without data. Start reading at plan.
 package restore
 
 import (

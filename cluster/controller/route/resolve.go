@@ -1,5 +1,5 @@
-// Package route holds the rules of the ingress: who owns a name, which routes are served, and what
-// operators and tenants may change. Start reading at [Resolve].
+// Package route defines the rules of the ingress: who owns a name, which routes are served, and
+// what operators and tenants may change. Start reading at [Resolve].
 package route
 
 import (

@@ -1,6 +1,6 @@
-// Package secret holds the use cases of secrets, registry logins and the sources of projects. All
-// are encrypted in the store, and only the node of an instance gets a secret or login back. Start
-// reading at [Vault].
+// Package secret implements the use cases of secrets, registry logins and the sources of projects.
+// All are encrypted in the store, and only the node of an instance gets a secret or login back.
+// Start reading at [Vault].
 package secret
 
 import (

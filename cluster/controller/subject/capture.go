@@ -1,7 +1,7 @@
-// Package subject translates between a tenant's rows and copies of their data. It describes the
-// data that a snapshot or backup captures, and starts restoring a copy into new or existing volumes
-// and instances. Backups are untrusted input, so a copy is validated like a request. Start reading
-// at [OfInstance], [CreateInstance] and [Rollback].
+// Package subject describes the instance or volume that a snapshot, backup or deletion is a copy of
+// (its subject), and recreates or rolls back that subject from the copy. It only writes rows;
+// package restore puts the data in place. Backups are untrusted input, so a copy is validated like
+// a request. Start reading at [OfInstance], [CreateInstance] and [Rollback].
 package subject
 
 import (

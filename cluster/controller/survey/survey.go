@@ -1,6 +1,6 @@
-// Package survey applies the rules of package attention to the store: to single resources for their
-// lists, and to all of a scope for its status report. It reads the row of an instance only if that
-// stands for others in the report.
+// Package survey finds the resources that need attention, for `ciao status` and for lists, by
+// applying the rules of package attention to the store. Of instances that the report groups
+// together, it reads only one row.
 package survey
 
 import (

@@ -1,4 +1,5 @@
-// Package volatile runs a controller's store in memory (controller.store.memory).
+// Package volatile runs a controller's store in memory, so that a restart forgets the cluster's
+// state (controller.store.memory).
 //
 // One thing stays on disk: the list of nodes. A node deletes instances that the store does not know
 // only if the store has seen that node's inventory before. So the list makes a restart delete the

@@ -1,6 +1,6 @@
-// Package collect is the control loop that settles attempts of moves that nodes know, and that no
-// unfinished move owns: a node was unreachable when the move ended, the move was deleted with its
-// tenant, or the store was restored from a backup.
+// Package collect is the control loop that cleans up what moves have left on nodes. It settles the
+// attempts that no unfinished move owns: a node was unreachable when the move ended, the move was
+// deleted with its tenant, or the store was restored from a backup.
 //
 // A source erases its copy only after the target has confirmed that it has installed its own, and
 // the store no longer records the resources on the source. A source resumes only if the target can

@@ -1,6 +1,6 @@
-// Package lead is the leader's loop for the ingress (ADR 80). It computes the state of each node's
-// proxy, sends it over one stream per node, and records what the nodes report. Start reading at
-// leader.round.
+// Package lead is the control loop that keeps the nodes' ingress proxies up to date (ADR 80). It
+// computes the state of each node's proxy, sends it over one stream per node, and records what the
+// nodes report. Start reading at leader.round.
 //
 // # What is guaranteed
 //
