@@ -95,10 +95,12 @@ func structCopier(t reflect.Type, outer []reflect.Type) copier {
 		tag := strings.Split(f.Tag.Get("json"), ",")
 		omitsZero := slices.Contains(tag[1:], "omitzero")
 		ownZero := reflect.PointerTo(f.Type).Implements(reflect.TypeFor[interface{ IsZero() bool }]())
-		if !f.IsExported() || tag[0] == "-" || omitsZero && ownZero && f.Type != reflect.TypeFor[time.Time]() {
+		if !f.IsExported() || omitsZero && ownZero && f.Type != reflect.TypeFor[time.Time]() {
 			return copyByJSON
 		}
-		if c := copierOf(f.Type, outer...); c != nil {
+		if f.Tag.Get("json") == "-" {
+			fields = append(fields, field{index: f.Index[0], copy: func(v reflect.Value) error { v.SetZero(); return nil }})
+		} else if c := copierOf(f.Type, outer...); c != nil {
 			fields = append(fields, field{f.Index[0], slices.Contains(tag[1:], "omitempty"), omitsZero, c})
 		}
 	}
