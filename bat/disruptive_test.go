@@ -99,7 +99,7 @@ func TestRemediesForNodes(t *testing.T) {
 	require.NoError(t, os.WriteFile(c.Singlevm, []byte("#!/bin/sh\necho '"+list+"'\n"), 0o755))
 	want := []string{
 		"node three is partitioned; to undo that, run `sudo singlevm --directory '/my cluster' node heal 3`",
-		"node two is evacuated; to undo that, run `ciao restore b`",
+		"node two is evacuated; to undo that, run `ciao uncordon b`",
 	}
 	if got := c.DisruptedNodes(t.Context()); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -115,7 +115,7 @@ func TestConnectionErrorNamesTheContext(t *testing.T) {
 }
 
 func TestUnmarkedTestCannotBreakNodes(t *testing.T) {
-	if o := do(t, connect(t), Test{Run: func(_ context.Context, t *T) { t.RestoreAtEnd("node") }}); !strings.Contains(o.Reason, "Disruptive") {
+	if o := do(t, connect(t), Test{Run: func(_ context.Context, t *T) { t.UncordonAtEnd("node") }}); !strings.Contains(o.Reason, "Disruptive") {
 		t.Errorf("the test is %s: %s", o.Status, o.Reason)
 	}
 }

@@ -75,27 +75,27 @@ func (t *T) NodeIn(ctx context.Context, node string, wanted cluster.NodeState, l
 	})
 }
 
-// RestoreAtEnd restores a node when the test ends, and waits until it is ready.
-func (t *T) RestoreAtEnd(node string) {
+// UncordonAtEnd uncordons a node when the test ends, and waits until it is ready.
+func (t *T) UncordonAtEnd(node string) {
 	t.mustBeMarked()
 	if t.Cluster.Ciao == "" {
-		t.Skipf("ciao is neither next to this program nor on PATH, so the node could not be restored")
+		t.Skipf("ciao is neither next to this program nor on PATH, so the node could not be uncordoned")
 	}
 	t.Cleanup(func(ctx context.Context) {
-		if said := t.Ciao(ctx, "", "restore", node); said.Code != 0 {
-			t.Errorf("ciao restore %s ended with %d: %s", node, said.Code, said.Err)
+		if said := t.Ciao(ctx, "", "uncordon", node); said.Code != 0 {
+			t.Errorf("ciao uncordon %s ended with %d: %s", node, said.Code, said.Err)
 		}
 		t.NodeIn(ctx, node, cluster.NodeReady, time.Minute)
 	})
 }
 
 // DisruptedNodes describes each node that is evacuated or has a simulated fault, with the command
-// that restores it. A killed run leaves such nodes, but so does an operator, so nothing is changed.
+// that uncordons it. A killed run leaves such nodes, but so does an operator, so they are kept.
 func (c *Cluster) DisruptedNodes(ctx context.Context) []string {
 	lines := c.faults(ctx)
 	for _, node := range c.nodes {
 		if node.Evacuated {
-			lines = append(lines, fmt.Sprintf("node %s is evacuated; to undo that, run `ciao restore %s`", node.Hostname, node.ID))
+			lines = append(lines, fmt.Sprintf("node %s is evacuated; to undo that, run `ciao uncordon %s`", node.Hostname, node.ID))
 		}
 	}
 	return lines

@@ -5,7 +5,7 @@
 #   node=$(ciao show instance always -f '{{.node}}')
 #   ciao evacuate "$node" --wait
 #   ciao list instances -f '{{.name}} {{.state}}'  # → always-r1 active
-#   ciao restore "$node"
+#   ciao uncordon "$node"
 workloads:
 - name: always
   kind: container

@@ -263,7 +263,7 @@ func (l lostNode) fill() {
 	l.store("new", slices.Concat(savedShapes, rest)...)
 	l.detached(func(s shape) { l.store("new", s) })
 	l.do("stop instance asleep --wait", "")
-	l.operate(append([]string{"restore"}, others...)...)
+	l.operate(append([]string{"uncordon"}, others...)...)
 }
 
 func (l lostNode) lose() {
@@ -325,7 +325,7 @@ func (l lostNode) retry() {
 func (l lostNode) heal() {
 	l.must("node", "heal", "4")
 	l.nodeState(l.ctx, 4, cluster.NodeMaintenance)
-	l.operate("restore", l.hostname(4))
+	l.operate("uncordon", l.hostname(4))
 }
 
 // undeleteCopies reads the returned data beside the restored data.

@@ -229,7 +229,7 @@ func refusesAndCancelsMoves(t *testing.T) {
 	refuses("an unknown node", "nowhere", 3)
 	refuses("its own node", db[0].Node)
 	refuses("an evacuated node", small)
-	s.operate("restore", small)
+	s.operate("uncordon", small)
 	s.nodeState(s.ctx, 3, cluster.NodeReady)
 	refuses("a node without room", small, 7)
 	mend := s.stall(other)

@@ -228,7 +228,7 @@ func (u undeleter) evacuations() {
 	back := func() {
 		u.Helper()
 		u.deleted("instances", "moved")
-		u.operate("restore", hostname)
+		u.operate("uncordon", hostname)
 		u.ciao("wait", "instance", "moved")
 		u.do("undelete instance moved --replace", "")
 		u.has("moved", "moved", "/own")

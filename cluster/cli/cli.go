@@ -116,7 +116,7 @@ func (s *session) app(version string) *cli.App {
 			together("Reach into instances: commands, consoles, files and ports", s.exec(), s.console(), s.cp(), s.portForward()),
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
-			together("Move instances; drain nodes, return them to service (operator)", s.move(), s.evacuate(), s.restore()),
+			together("Move instances; drain nodes, return them to service (operator)", s.move(), s.evacuate(), s.uncordon(), s.restore()),
 			together("Make nodes controllers, or plain nodes again (operator)", s.promote(), s.demote()),
 			together("Create, join or leave a cluster; pool machines without a centre",
 				s.host.Init(), s.host.Join(), s.host.Leave(), s.host.Edge(&s.output)),

@@ -25,7 +25,7 @@ func (s *session) evacuate() *cli.Command {
 		return nil
 	}
 	return s.output.For(&cli.Command{
-		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Move instances off a node, and with --with-data its data too; `ciao restore` ends it (operator)",
+		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Move instances off a node, and with --with-data its data too; `ciao uncordon` ends it (operator)",
 		UsageText: "  ciao evacuate node-1 --wait\n  ciao evacuate node-1 --with-data --bandwidth 50MiB --wait", BashComplete: s.completeAll(nodes),
 		Flags: append(wait.flags(),
 			&cli.BoolFlag{Name: "with-data", Destination: &withData, Usage: "also move local disks, volumes and snapshots; --timeout is then 24h", Action: lengthen},
@@ -69,7 +69,7 @@ func (s *session) evacuate() *cli.Command {
 					node = c.AwaitMaintenance(ctx, node)
 				}
 				if stay = also(stay, nouns.Staying(node)); node.DiscardData {
-					tell(streams.Err, "to undo: `ciao restore %s`, and then each tenant's `ciao undelete instance NAME --replace`", name)
+					tell(streams.Err, "to undo: `ciao uncordon %s`, and then each tenant's `ciao undelete instance NAME --replace`", name)
 				}
 				return node, err
 			}
@@ -97,10 +97,18 @@ func (w *waitFlags) recovered(ctx context.Context, c *client.Client, streams ter
 	}, line.copying)
 }
 
+// restore is a command and not an alias, so that shells keep completing it.
 func (s *session) restore() *cli.Command {
+	command := s.uncordon()
+	command.Name, command.UsageText = "restore", "  ciao restore node-1"
+	command.Usage = "The former name of `ciao uncordon`; it restores no data (operator)"
+	return command
+}
+
+func (s *session) uncordon() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name: "restore", ArgsUsage: "NODE…", Usage: "Return evacuated nodes to service (operator)",
-		UsageText: "  ciao restore node-1", BashComplete: s.completeAll(nodes),
+		Name: "uncordon", ArgsUsage: "NODE…", Usage: "Return evacuated nodes to service (operator)",
+		UsageText: "  ciao uncordon node-1", BashComplete: s.completeAll(nodes),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			restore := func(c *client.Client, ctx context.Context, name string) (api.Node, error) {
 				node, err := c.RestoreNode(ctx, name)

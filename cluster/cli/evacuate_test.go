@@ -18,12 +18,12 @@ func TestEvacuateWaitsForTheNodeState(t *testing.T) {
 	if got := works(t, "evacuate", node, "--discard-data", "-f", "{{.discard_data}}"); got != "true\n" {
 		t.Errorf("discard_data is %s", got)
 	}
-	for range 3 {
+	for _, verb := range []string{"uncordon", "restore", "uncordon"} {
 		if state := works(t, "evacuate", node, "-f", "{{.state}} {{.evacuated}}"); state != "maintenance true\n" {
 			t.Errorf("an evacuated node is %s", state)
 		}
-		if state := works(t, "restore", node, "-f", "{{.state}} {{.evacuated}}"); state != "ready false\n" {
-			t.Errorf("a restored node is %s", state)
+		if state := works(t, verb, node, "-f", "{{.state}} {{.evacuated}}"); state != "ready false\n" {
+			t.Errorf("after %s, the node is %s", verb, state)
 		}
 	}
 }

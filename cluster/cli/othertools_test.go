@@ -16,7 +16,7 @@ func TestCommandsOfOtherTools(t *testing.T) {
 		"start web db": "start instance web db", "restart web": "restart instance web", "run busybox": "run --image busybox", "run job web": "start job web", "launch tiny": "create instance tiny",
 		"volume ls": "list volumes", "volume create data": "create volume data", "image rm web": "delete image web", "node ls": "list nodes", "list pods": "list instances",
 		"delete pod web": "delete instance web", "remove instance web": "delete instance web", "attach web": "logs --follow web", "stats": "top",
-		"job status web": "show job web", "node status": "list nodes", "drain n1": "evacuate n1", "uncordon n1": "restore n1", "ssh web": "exec -it web",
+		"job status web": "show job web", "node status": "list nodes", "drain n1": "evacuate n1", "ssh web": "exec -it web",
 		"info": "list nodes", "namespaces": "list tenants", "show web": "show instance web", "events": "list events", "instance list": "list instances",
 		"resume web": "start instance web", "pause web": "stop instance web", "list processes": "list instances", "list vms": "list instances", "get svc": "list services",
 		"copy a web:/tmp": "cp a web:/tmp", "ui": "web", "dashboard": "web",

@@ -218,7 +218,7 @@ func needSubstitute(r store.Reader, leaving cluster.Node) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: no other node is ready to take its instances; add or restore one first", cluster.ErrConflict)
+	return fmt.Errorf("%w: no other node is ready to take its instances; add or uncordon one first", cluster.ErrConflict)
 }
 
 // staying lists the instances that an evacuation leaves on a node, in order of ids, and then the

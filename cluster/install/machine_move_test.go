@@ -75,7 +75,7 @@ func TestMachineLeaveWithData(t *testing.T) {
 	e.isIntact()
 	e.passed("evacuation")
 
-	e.ciao("restore", home)
+	e.ciao("uncordon", home)
 	e.until("ready", "show", "node", home, "-f", "{{.state}}")
 	third.refuses(ctx, "--with-data", "leave")
 	t.Log(third.once(ctx, "leave", "--with-data"))

@@ -375,7 +375,7 @@ func (d *disaster) loseNode(victim computer) {
 	}
 	green("exec", "saved", "--", "sh", "-c", "echo new >/data/note")
 	d.until("^$", "--tenant", "blue", "list", "backups", "-f", "{{.name}}") // the only archive no longer needs them
-	d.ciao("restore", first)
+	d.ciao("uncordon", first)
 
 	victim.losesPower()
 	d.until("missing", "show", "node", victim.name, "-f", "{{.state}}")
@@ -387,7 +387,7 @@ func (d *disaster) loseNode(victim computer) {
 
 	victim.once(d.ctx, d.join(victim)...)
 	d.until("(?m)^saved$", "--tenant", "green", "list", "deletions", "-f", "{{.name}}")
-	d.ciao("restore", victim.name)
+	d.ciao("uncordon", victim.name)
 	green("undelete", "volume", "saved", "--as", "newer")
 	green("create", "instance", "box", "--name", "reader", "--volume", "newer:/data", "--wait")
 	if newer, live := green("exec", "reader", "--", "cat", "/data/note"), green("exec", "saved", "--", "cat", "/data/note"); newer != "new" || live != "old" {
@@ -401,7 +401,7 @@ func (d *disaster) loseNode(victim computer) {
 	victim.losesPower()
 	d.until("missing", "show", "node", victim.name, "-f", "{{.state}}")
 	d.fails("restoring volume newer", "evacuate", "--lost", "--restore", victim.name, "--wait", "--timeout", "5s")
-	d.ciao("restore", victim.name)
+	d.ciao("uncordon", victim.name)
 	victim.once(d.ctx, d.join(victim)...)
 	d.until("^new$", "--tenant", "green", "exec", "reader", "--", "cat", "/data/note")
 	d.until("(?m)^newer$", "--tenant", "green", "list", "deletions", "-f", "{{.name}}")

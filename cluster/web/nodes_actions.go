@@ -25,11 +25,11 @@ type nodeAction struct {
 
 var nodeActions = []nodeAction{
 	{
-		Name:     "restore",
-		Button:   "Restore",
+		Name:     "uncordon",
+		Button:   "Uncordon",
 		question: "Return NODE to service?",
 		done:     "NODE is back in service.",
-		command:  []string{"restore"},
+		command:  []string{"uncordon"},
 		offered:  func(n api.Node) bool { return n.Evacuated },
 		do:       func(ctx context.Context, c *client.Client, id string) error { return errorOf(c.RestoreNode(ctx, id)) },
 	},

@@ -24,7 +24,7 @@ func TestNodeActionsAskFirst(t *testing.T) {
 		"move":     "VMs migrate live",
 		"discard":  "root disks of VMs",
 		"lost":     "may run twice",
-		"restore":  "No data is deleted",
+		"uncordon": "No data is deleted",
 		"delete":   "Nothing on the machine is deleted",
 	} {
 		operator.Post("/nodes/simulated", "do", action).Expect(t, http.StatusOK, says)
@@ -34,10 +34,10 @@ func TestNodeActionsAskFirst(t *testing.T) {
 	if evacuated() {
 		t.Fatal("the node was evacuated without an operator's confirmation")
 	}
-	operator.Post("/nodes/simulated", "do", "evacuate", "confirmed", "yes").Expect(t, http.StatusOK, "It is evacuated.", "Restore…")
-	operator.Post("/nodes/simulated", "do", "restore", "confirmed", "yes").Expect(t, http.StatusOK, "back in service")
+	operator.Post("/nodes/simulated", "do", "evacuate", "confirmed", "yes").Expect(t, http.StatusOK, "It is evacuated.", "Uncordon…")
+	operator.Post("/nodes/simulated", "do", "uncordon", "confirmed", "yes").Expect(t, http.StatusOK, "back in service")
 	if evacuated() {
-		t.Error("the node was not restored")
+		t.Error("the node was not uncordoned")
 	}
 }
 

@@ -101,7 +101,7 @@ func lostGroups(ctx context.Context, t *bat.T) {
 		t.Fatalf("a group that is spread over %d nodes has nothing on %s", len(usable), left)
 	}
 	lone, stay := spread[there], slices.Delete(slices.Clone(spread), there, there+1)
-	t.RestoreAtEnd(left)
+	t.UncordonAtEnd(left)
 	heal := broken(ctx, t, "partition", number(ctx, t, left))
 	t.NodeIn(ctx, left, cluster.NodeMissing, missingTime)
 	t.Evacuate(ctx, left, true)

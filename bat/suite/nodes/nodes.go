@@ -43,9 +43,9 @@ func Suite() bat.Suite {
 		},
 		{
 			Name:        "Evacuate",
-			Summary:     "Evacuation empties a node, which takes no instances until it is restored.",
-			Description: "Starts four instances, stops one, and evacuates the first one's node. Creates more, starts the stopped one, and restores the node.",
-			Expected:    "The node is empty and in maintenance. The instances run elsewhere with the same identity. The restored node is ready.",
+			Summary:     "Evacuation empties a node, which takes no instances until it is uncordoned.",
+			Description: "Starts four instances, stops one, and evacuates the first one's node. Creates more, starts the stopped one, and uncordons the node.",
+			Expected:    "The node is empty and in maintenance. The instances run elsewhere with the same identity. The uncordoned node is ready.",
 			Timeout:     testTime,
 			Disruptive:  "evacuates a node",
 			Run:         evacuate,
@@ -89,7 +89,7 @@ func Suite() bat.Suite {
 		{
 			Name:        "Refusals",
 			Summary:     "Invalid node operations are refused with a remedy.",
-			Description: "Tries to evacuate, restore and delete an unknown node, and to mark a connected node as lost or delete it.",
+			Description: "Tries to evacuate, uncordon and delete an unknown node, and to mark a connected node as lost or delete it.",
 			Expected:    "Exit code 3 for the unknown node and 4 for the connected one. Nothing changes.",
 			Disruptive:  "tries to delete a node",
 			Run:         refusals,
@@ -106,7 +106,7 @@ func Suite() bat.Suite {
 		{
 			Name:        "Lost",
 			Summary:     "Instances of a lost node start elsewhere, and their old copies are removed if it returns.",
-			Description: "Starts instances and powers off one of their nodes with singlevm, preferably the CNCI's. Marks it as lost, then powers it on and restores it.",
+			Description: "Starts instances and powers off one of their nodes with singlevm, preferably the CNCI's. Marks it as lost, then powers it on and uncordons it.",
 			Expected:    "Each instance runs exactly once on another node with the same identity, and the CNCI resolves their names.",
 			Timeout:     testTime,
 			Disruptive:  "marks a node as lost",
@@ -149,7 +149,7 @@ func evacuate(ctx context.Context, t *bat.T) {
 	created := tenant.ManySleepers(ctx, "mover", 4)
 	tenant.Stop(ctx, created[3])
 	leaving := created[0].Node
-	t.RestoreAtEnd(leaving)
+	t.UncordonAtEnd(leaving)
 	t.Ciao(ctx, "", "evacuate", leaving, "--wait").Works(t, "evacuate a node")
 	isEmpty(ctx, t, leaving) // --wait has waited for it
 	moved(ctx, t, tenant, created[:3], leaving)
@@ -215,7 +215,7 @@ func stays(ctx context.Context, t *bat.T) {
 	node := t.NeedNodes(ctx, 2)[0]
 	tenant := t.Tenant(ctx)
 	anchor := pinned(ctx, t, tenant, node, "anchor")
-	t.RestoreAtEnd(node.ID)
+	t.UncordonAtEnd(node.ID)
 	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "evacuate a node with a pinned instance", 4, "anchor of tenant "+tenant.Name+" stays: no other node is suitable")
 	if now := tenant.Get(ctx, anchor.ID); now.State != cluster.Active || now.Generation != anchor.Generation {
 		t.Errorf("the pinned instance is %s in generation %d, expected active in %d", now.State, now.Generation, anchor.Generation)
@@ -227,7 +227,7 @@ func stays(ctx context.Context, t *bat.T) {
 
 // emptied evacuates a node, which takes instances again when the test ends.
 func emptied(ctx context.Context, t *bat.T, node string) {
-	t.RestoreAtEnd(node)
+	t.UncordonAtEnd(node)
 	t.Evacuate(ctx, node, false)
 }
 
@@ -271,7 +271,7 @@ func refusals(ctx context.Context, t *bat.T) {
 	node := t.NeedNodes(ctx, 1)[0]
 	tenant := t.Tenant(ctx)
 	t.Ciao(ctx, tenant.ID, "evacuate", "nobody").Refuses(t, "evacuate of an unknown node", 3, "nobody")
-	t.Ciao(ctx, tenant.ID, "restore", "nobody").Refuses(t, "restore of an unknown node", 3, "nobody")
+	t.Ciao(ctx, tenant.ID, "uncordon", "nobody").Refuses(t, "uncordon of an unknown node", 3, "nobody")
 	t.Ciao(ctx, tenant.ID, "delete", "node", "nobody").Refuses(t, "delete of an unknown node", 3, "nobody")
 	t.Ciao(ctx, tenant.ID, "evacuate", "--lost", node.ID).Refuses(t, "a connected node is not lost", 4, "without --lost")
 	t.Ciao(ctx, tenant.ID, "delete", "node", node.ID).Refuses(t, "a connected node is not deleted", 4, "evacuate")
@@ -340,7 +340,7 @@ func lost(ctx context.Context, t *bat.T) {
 	if home := tenant.CNCI(ctx).Node; slices.ContainsFunc(created, func(i api.Instance) bool { return i.Node == home }) {
 		left = home
 	}
-	t.RestoreAtEnd(left)
+	t.UncordonAtEnd(left)
 	heal := broken(ctx, t, "stop", number(ctx, t, left))
 	t.NodeIn(ctx, left, cluster.NodeMissing, missingTime)
 	t.Ciao(ctx, tenant.ID, "evacuate", left).Refuses(t, "evacuate a missing node without --lost", 4, "--lost")

@@ -37,12 +37,12 @@ func evacuation(ctx context.Context, t *bat.T) {
 	})
 
 	first := servers[0].instance.Node
-	t.RestoreAtEnd(first)
+	t.UncordonAtEnd(first)
 	if slices.Contains(available, cluster.KindContainer) {
 		keepsImageVolumes(ctx, t, servers, first)
 	}
 	t.Ciao(ctx, "", "evacuate", first, "--discard-data", "--wait").Works(t, "evacuate their node")
-	t.Ciao(ctx, "", "restore", first).Works(t, "restore the node")
+	t.Ciao(ctx, "", "uncordon", first).Works(t, "uncordon the node")
 	each(func(s *server) {
 		now := tenant.Active(ctx, []api.Instance{s.instance})[0]
 		if now.Node == first || !slices.Equal(now.Addresses, s.instance.Addresses) {
@@ -57,7 +57,7 @@ func evacuation(ctx context.Context, t *bat.T) {
 	})
 
 	second := servers[0].instance.Node
-	t.RestoreAtEnd(second)
+	t.UncordonAtEnd(second)
 	if said := t.Ciao(ctx, "", "evacuate", second, "--wait"); said.Code != 4 {
 		t.Errorf("evacuating a node with volumes ended with exit code %d, expected 4: %s", said.Code, said.Err)
 	}

@@ -18,7 +18,7 @@ var otherCommands = map[string]string{
 	"rmi": "delete image", "stats": "top", "load": "create image", "import": "create image", "upload": "create image",
 	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
 	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "copy": "cp", "scp": "cp", "forward": "port-forward", "tunnel": "port-forward",
-	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply",
+	"drain": "evacuate", "cordon": "evacuate", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply",
 	"client": "shell --controller HOST:PORT", "repl": "shell", "list-nodes": "list nodes",
 	"ui": "web", "dashboard": "web", "webui": "web", "gui": "web",
 }

@@ -31,9 +31,9 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 	case len(n.Staying) > 0:
 		first := n.Staying[0]
 		summary := instances(len(n.Staying)) + " cannot leave the evacuated node"
-		advice := "Make room elsewhere, move or discard local data, or restore the node"
+		advice := "Make room elsewhere, move or discard local data, or uncordon the node"
 		if n.WithData {
-			summary, advice = "some data cannot leave the evacuated node", "Remove the cause and repeat the evacuation, or restore the node"
+			summary, advice = "some data cannot leave the evacuated node", "Remove the cause and repeat the evacuation, or uncordon the node"
 		}
 		return about(cluster.Warning, cluster.CauseBlocked, summary, first.Name+": "+first.Reason, advice)
 	case n.Evacuated:

@@ -135,7 +135,7 @@ func checkNode(r store.Reader, d cluster.Deletion) error {
 	case n.State == cluster.NodeMissing:
 		return state.Conflictf("its data is on node %s, which is not connected; try again when it is back", state.NodeName(n))
 	case n.Evacuated && d.Subject.Instance != nil:
-		return state.Conflictf("its data is on node %s, which is evacuated; try again when an operator has run `ciao restore %[1]s`", state.NodeName(n))
+		return state.Conflictf("its data is on node %s, which is evacuated; try again when an operator has run `ciao uncordon %[1]s`", state.NodeName(n))
 	}
 	return nil
 }

@@ -159,7 +159,7 @@ func (m *Manager) admit(all roster, e entry) error {
 	case e.Role == cluster.ControllerRemoved:
 		return state.Conflictf("it was demoted, and has not erased its files yet; repeat the command when `ciao list controllers` no longer shows it")
 	case e.machine.Leaving:
-		return state.Conflictf("it is leaving the cluster; run `ciao restore node` first to keep it")
+		return state.Conflictf("it is leaving the cluster; run `ciao uncordon NODE` first to keep it")
 	case isVoter(e) && len(others.where(isVoter, stays))+min(1, len(others.candidates())) >= maxVoters:
 		return state.Conflictf("another controller is taking its vote; promote it again when its demotion has finished")
 	case isMember(e) && e.Task.Kind != cluster.TaskJoin:

@@ -79,7 +79,7 @@ func (m *Manager) invite(ctx context.Context, e entry, order *api.TaskOrder) err
 		order.Wait = "the promotion has expired; repeat `ciao promote node`"
 		return nil
 	case e.deleted(), e.machine.Lost():
-		order.Wait = "the node is marked as lost; restore it, and repeat `ciao promote node`"
+		order.Wait = "the node is marked as lost; run `ciao uncordon NODE`, and repeat `ciao promote node`"
 		return nil
 	case m.Raft == nil:
 		order.Wait = "this controller does not share its store"

@@ -219,7 +219,7 @@ func TestRefusals(t *testing.T) {
 		{node(1, func(n *cluster.Node) { n.State = cluster.NodeMissing }), "node n1, which is not connected", false},
 		{node(1, func(n *cluster.Node) { n.Features = nil }), "node n1, which does not support moves; upgrade", false},
 		{node(2, func(n *cluster.Node) { n.Features = nil }), "n2 does not support moves; upgrade", true},
-		{node(2, func(n *cluster.Node) { n.Evacuated = true }), "`ciao restore n2`", true},
+		{node(2, func(n *cluster.Node) { n.Evacuated = true }), "`ciao uncordon n2`", true},
 		{node(2, func(n *cluster.Node) { n.Kinds = nil }), "unable to run its kind", true},
 		{node(2, func(n *cluster.Node) { n.Capacity.MemoryMiB = 99 }), "it needs 100 MiB of memory, and 99 MiB are free", true},
 		{other(func(r *cluster.Requirements) { r.MemoryMiB = 600 }), "and 400 MiB are free", true},

@@ -99,7 +99,7 @@ func (t *targets) checkPins(m cluster.Move) error {
 			if i.ID != "" && i.Service == "" && i.Job == "" { // its workload cannot change
 				remedy = "stop it, take a snapshot, move that with `ciao move --snapshot`, and use `ciao create instance --from`"
 			} else if t.source.Evacuated { // an update cannot replace it there
-				remedy = "run `ciao restore " + state.NodeName(t.source) + "`, " + remedy + ", and evacuate again"
+				remedy = "run `ciao uncordon " + state.NodeName(t.source) + "`, " + remedy + ", and evacuate again"
 			}
 			return state.Conflictf("%s requires node %s; to move it, %s", name, state.NodeName(t.source), remedy)
 		}
@@ -120,7 +120,7 @@ func (t *targets) check(id string, room bool) error {
 	case n.State == cluster.NodeMissing:
 		return state.Conflictf("node %s is not connected; try again when it is back, or name another node", name)
 	case n.Evacuated || n.State == cluster.NodeMaintenance:
-		return state.Conflictf("node %s is in maintenance; run `ciao restore %[1]s`, or name another node", name)
+		return state.Conflictf("node %s is in maintenance; run `ciao uncordon %[1]s`, or name another node", name)
 	case !slices.Contains(n.Features, cluster.FeatureMoves):
 		return state.Conflictf("node %s does not support moves; upgrade ciao there, or name another node", name)
 	}
