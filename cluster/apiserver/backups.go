@@ -13,7 +13,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/metrics"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type updateRepository struct {
@@ -42,16 +41,11 @@ func (s *Server) registerBackups(to audiences) {
 		s.deleteRepository)
 	handleThing(s, to.tenants, action("start-backup", "/repositories/{ref}/backup", "Back up to a repository now", tag), s.startBackup, s.repositoryOf)
 	handleThing(s, to.tenants, action("verify-repository", "/repositories/{ref}/verify", "Read and check all data of a repository", tag),
-		func(ctx context.Context, in *changeOfTenant) (cluster.Repository, error) {
-			return s.changeRepository(ctx, in.Ref, in.Matching, backup.Verify)
-		}, s.repositoryOf)
+		changing(s.config.Controller.VerifyRepository), s.repositoryOf)
 
 	serveReads(s, to, backups, s.backupOf)
 	handleEmpty(s, to.tenants, operation("delete-backup", http.MethodDelete, "/backups/{ref}", "Remove a backup from its repository, or cancel an unfinished one", "backups"),
-		func(ctx context.Context, in *changeOfTenant) error {
-			_, err := backups.Change(ctx, scopeOf(ctx), in.Ref, in.match(), backup.Delete)
-			return err
-		})
+		deleting(s.config.Controller.DeleteBackup))
 }
 
 func (s *Server) createRepository(ctx context.Context, in *creation[api.CreateRepository]) (cluster.Repository, error) {
@@ -89,26 +83,7 @@ func (s *Server) deleteRepository(ctx context.Context, in *changeOfTenant) error
 
 func (s *Server) startBackup(ctx context.Context, in *startBackup) (cluster.Repository, error) {
 	only := cmp.Or(in.Body, &api.StartBackup{})
-	return s.changeRepository(ctx, in.Ref, in.Matching, func(tx store.Tx, r *cluster.Repository) error {
-		if r.Tenant == controller.Operator && len(only.Instances)+len(only.Volumes) > 0 {
-			return fmt.Errorf("%w: repository %s backs up the whole cluster; omit --instance and --volume", cluster.ErrInvalid, r.Name)
-		}
-		ids, err := s.config.Backups.Select(r.Tenant, only.Instances, only.Volumes)
-		if err != nil {
-			return err
-		}
-		return backup.Request(tx, r, ids)
-	})
-}
-
-// changeRepository runs a use case on a repository that its tenant manages, or on the cluster's.
-func (s *Server) changeRepository(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Repository) error) (cluster.Repository, error) {
-	return controller.Of(s.config.Controller, state.Repositories).Change(ctx, scopeOf(ctx), ref, m.match(), func(tx store.Tx, r *cluster.Repository) error {
-		if err := backup.CheckOwn(*r); err != nil && r.Tenant != controller.Operator {
-			return err
-		}
-		return change(tx, r)
-	})
+	return s.config.Controller.StartBackup(ctx, scopeOf(ctx), in.Ref, only.Instances, only.Volumes, in.match()...)
 }
 
 func repositoryMatches(m Matching) backup.Precondition {

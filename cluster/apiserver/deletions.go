@@ -12,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // Purging is embedded in the inputs of operations that delete data.
@@ -39,10 +38,7 @@ func (s *Server) registerDeletions(to audiences) {
 	cases := controller.Of(s.config.Controller, state.Deletions)
 	serveReads(s, to, cases, deletionOf)
 	handleEmpty(s, to.tenants, operation("delete-deletion", http.MethodDelete, "/deletions/{ref}", "Erase deleted data now", tag),
-		func(ctx context.Context, in *changeOfTenant) error {
-			_, err := cases.Change(ctx, scopeOf(ctx), in.Ref, in.match(), deletion.Purge)
-			return err
-		})
+		deleting(s.config.Controller.PurgeDeletion))
 	for _, noun := range []string{"volume", "instance"} {
 		summary := "Bring back the newest deleted " + noun + " with this name or id, or the deletion with this id"
 		handle(s, to.oneTenant, action("undelete-"+noun, "/"+noun+"s/{ref}/undelete", summary, tag),
@@ -51,11 +47,8 @@ func (s *Server) registerDeletions(to audiences) {
 }
 
 func (s *Server) undelete(ctx context.Context, noun string, in *undelete) (api.Undeleted, error) {
-	cases, tenant, body := s.config.Controller, scopeOf(ctx), cmp.Or(in.Body, &api.Undelete{})
-	transact := func(ctx context.Context, change func(store.Tx) error) error {
-		return cases.Transact(ctx, tenant, change)
-	}
-	result, err := deletion.Undelete(ctx, transact, cases.Site(), deletion.Request{Tenant: tenant, Noun: noun, Ref: in.Ref, As: body.As, Replace: body.Replace})
+	tenant, body := scopeOf(ctx), cmp.Or(in.Body, &api.Undelete{})
+	result, err := s.config.Controller.Undelete(ctx, deletion.Request{Tenant: tenant, Noun: noun, Ref: in.Ref, As: body.As, Replace: body.Replace})
 	callOf(ctx).noteFlag("--replace", body.Replace)
 	return api.Undeleted{
 		ID:        result.ID,

@@ -12,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/plan"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/schedule"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type putJob struct {
@@ -25,21 +24,15 @@ type putJob struct {
 
 func (s *Server) registerJobs(to audiences) {
 	const tag = "jobs"
-	start := func(tx store.Tx, j cluster.Job) (cluster.Job, error) {
-		return job.Start(tx, s.config.Controller.Site(), j)
-	}
-	remove := s.changingJob(func(tx store.Tx, j cluster.Job) (cluster.Job, error) { return j, job.Delete(tx, j) })
+	cases := s.config.Controller
 	serveReads(s, to, controller.Of(s.config.Controller, state.Jobs), s.jobOf)
 	handle(s, to.tenants, operation("put-job", http.MethodPut, "/jobs/{ref}", "Create a job, or make it match", tag), s.putJob)
 	handleEmpty(s, to.tenants, operation("delete-job", http.MethodDelete, "/jobs/{ref}", "Delete a job with its runs and their logs", tag),
-		func(ctx context.Context, in *changeOfTenant) error {
-			_, err := remove(ctx, in)
-			return err
-		})
-	handleThing(s, to.tenants, action("start-job", "/jobs/{ref}/start", "Start a run of a job", tag), s.changingJob(start), s.jobOf)
-	handleThing(s, to.tenants, action("stop-job", "/jobs/{ref}/stop", "Stop the run that is under way", tag), s.changingJob(job.Stop), s.jobOf)
+		deleting(cases.DeleteJob))
+	handleThing(s, to.tenants, action("start-job", "/jobs/{ref}/start", "Start a run of a job", tag), changing(cases.StartJob), s.jobOf)
+	handleThing(s, to.tenants, action("stop-job", "/jobs/{ref}/stop", "Stop the run that is under way", tag), changing(cases.StopJob), s.jobOf)
 	handleThing(s, to.oneTenant, operation("create-run", http.MethodPost, "/runs", "Run a command once, as a temporary job", tag), s.createRun, s.jobOf)
-	handleThing(s, to.tenants, action("renew-job", "/jobs/{ref}/renew", "Renew the lease of a temporary job", tag), s.changingJob(job.Renew), s.jobOf)
+	handleThing(s, to.tenants, action("renew-job", "/jobs/{ref}/renew", "Renew the lease of a temporary job", tag), changing(cases.RenewJob), s.jobOf)
 }
 
 func (s *Server) putJob(ctx context.Context, in *putJob) (applied api.Applied, err error) {
@@ -61,16 +54,6 @@ func jobRequestOf(tenant, name string, request api.PutJob) (plan.Job, error) {
 	wanted := job.Request{Tenant: tenant, Name: name, Spec: request.JobSpec, Workload: request.Workload, TakeOver: request.TakeOver}
 	edit, err := editOf(request.Recipe)
 	return plan.Job{Request: wanted, Edit: edit}, err
-}
-
-// changingJob makes the handler of a use case that changes one job.
-func (s *Server) changingJob(change func(store.Tx, cluster.Job) (cluster.Job, error)) func(context.Context, *changeOfTenant) (cluster.Job, error) {
-	return func(ctx context.Context, in *changeOfTenant) (cluster.Job, error) {
-		return controller.Of(s.config.Controller, state.Jobs).Change(ctx, scopeOf(ctx), in.Ref, in.match(), func(tx store.Tx, j *cluster.Job) (err error) {
-			*j, err = change(tx, *j)
-			return err
-		})
-	}
 }
 
 func (s *Server) createRun(ctx context.Context, in *creation[api.CreateRun]) (j cluster.Job, err error) {

@@ -54,7 +54,7 @@ func parameterProblem(op *huma.Operation, query url.Values, pair string) string 
 			}
 		}
 	}
-	// Package client adds these two to its requests, whether or not the operation has a use for them.
+	// Package client adds these two even if the operation has no use for them.
 	fromClient := name == "tenant" && !blank || pair == "purge=true" && op.Method == http.MethodDelete
 	switch {
 	case pair == "", declared == nil && fromClient:

@@ -87,7 +87,7 @@ func (s *Server) explainRoute(ctx context.Context, in *explainRoute) (shown api.
 }
 
 func (s *Server) setRoutes(ctx context.Context, in *setRoutes) (cluster.Service, error) {
-	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error { return route.Set(tx, row, in.Body.Routes) })
+	return s.config.Controller.SetRoutes(ctx, scopeOf(ctx), in.Ref, in.Body.Routes, in.match()...)
 }
 
 func routeOf(status route.Status) api.Route {

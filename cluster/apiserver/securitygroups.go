@@ -48,11 +48,12 @@ func (s *Server) registerSecurityGroups(to audiences) {
 	handleThing(s, to.tenants, operation("get-security-group", http.MethodGet, one, "Show one security group", tag), finding(groups.Get), s.withMemberNames)
 	watchAs(s, api.ChangeSecurityGroup, s.securityGroupOf)
 	handle(s, to.oneTenant, operation("put-security-group", http.MethodPut, one, "Create a security group, or replace its rules", tag), s.putSecurityGroup)
-	handleEmpty(s, to.tenants, operation("delete-security-group", http.MethodDelete, one, "Delete a security group that nothing uses", tag), s.deleteSecurityGroup)
+	handleEmpty(s, to.tenants, operation("delete-security-group", http.MethodDelete, one, "Delete a security group that nothing uses", tag),
+		deleting(s.config.Controller.DeleteSecurityGroup))
 	handle(s, to.tenants, operation("attach-security-group", http.MethodPut, member, "Add an instance to a security group", tag),
-		s.changingMember(securitygroup.Attach))
+		s.settingMember(true))
 	handle(s, to.tenants, operation("detach-security-group", http.MethodDelete, member, "Remove an instance from a security group", tag),
-		s.changingMember(securitygroup.Detach))
+		s.settingMember(false))
 	handle(s, to.oneTenant, operation("explain-connection", http.MethodGet, "/connection-explanation", "Explain whether security groups allow a connection", tag),
 		s.explainConnection)
 }
@@ -65,32 +66,12 @@ func (s *Server) putSecurityGroup(ctx context.Context, in *putSecurityGroup) (ap
 	return applied, err
 }
 
-func (s *Server) deleteSecurityGroup(ctx context.Context, in *changeOfTenant) error {
-	remove := func(tx store.Tx, g *cluster.SecurityGroup) error { return securitygroup.Delete(tx, *g) }
-	_, err := controller.Of(s.config.Controller, state.SecurityGroups).Change(ctx, scopeOf(ctx), in.Ref, in.match(), remove)
-	return err
-}
-
-type memberChange func(tx store.Tx, g cluster.SecurityGroup, instance string) (cluster.Instance, error)
-
-func (s *Server) changingMember(change memberChange) func(context.Context, *ofMember) (api.Instance, error) {
+func (s *Server) settingMember(member bool) func(context.Context, *ofMember) (api.Instance, error) {
 	return func(ctx context.Context, in *ofMember) (api.Instance, error) {
 		if plain(in.Instance) {
 			callOf(ctx).options = in.Instance // the object of the audit record is the group
 		}
-		groups := controller.Of(s.config.Controller, state.SecurityGroups)
-		g, err := groups.Get(ctx, scopeOf(ctx), in.Ref)
-		if err != nil {
-			return api.Instance{}, err
-		}
-		if err := s.config.Controller.UnfoldInstance(ctx, g.Tenant, in.Instance); err != nil {
-			return api.Instance{}, err
-		}
-		var changed cluster.Instance
-		_, err = groups.Change(ctx, g.Tenant, g.ID, nil, func(tx store.Tx, g *cluster.SecurityGroup) (err error) {
-			changed, err = change(tx, *g, in.Instance)
-			return err
-		})
+		changed, err := s.config.Controller.SetSecurityGroupMember(ctx, scopeOf(ctx), in.Ref, in.Instance, member)
 		if err != nil {
 			return api.Instance{}, err
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type ofService struct {
@@ -35,16 +34,11 @@ type rollBackServiceTo struct {
 }
 
 func (s *Server) rollBackService(ctx context.Context, in *rollBackService) (cluster.Service, error) {
-	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		return service.RollBack(tx, s.config.Controller.Site(), row, in.Force)
-	})
+	return s.config.Controller.RollBackService(ctx, scopeOf(ctx), in.Ref, in.Force, in.match()...)
 }
 
 func (s *Server) rollBackServiceTo(ctx context.Context, in *rollBackServiceTo) (cluster.Service, error) {
-	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		_, err := service.RollBackTo(tx, s.config.Controller.Site(), row, in.Revision, in.Force)
-		return err
-	})
+	return s.config.Controller.RollBackServiceTo(ctx, scopeOf(ctx), in.Ref, in.Revision, in.Force, in.match()...)
 }
 
 func (s *Server) listRevisions(ctx context.Context, in *ofService) (revisions api.List[api.ServiceRevision], err error) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -13,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/metrics"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type putService struct {
@@ -40,11 +38,6 @@ type restartService struct {
 
 func (s *Server) registerServices(to audiences) {
 	const tag = "services"
-	changing := func(change func(store.Tx, *cluster.Service) error) func(context.Context, *changeOfTenant) (cluster.Service, error) {
-		return func(ctx context.Context, in *changeOfTenant) (cluster.Service, error) {
-			return s.changeService(ctx, in.Ref, in.Matching, change)
-		}
-	}
 	serveReads(s, to, controller.Of(s.config.Controller, state.Services), s.serviceOf)
 	handle(s, to.tenants, operation("put-service", http.MethodPut, "/services/{ref}", "Create a service, or make it match", tag), s.putService)
 	handleEmpty(s, to.tenants, operation("delete-service", http.MethodDelete, "/services/{ref}", "Delete a service and its instances, and keep its volumes", tag),
@@ -56,8 +49,8 @@ func (s *Server) registerServices(to audiences) {
 		s.rollBackServiceTo, s.serviceOf)
 	handle(s, to.tenants, operation("list-revisions", http.MethodGet, "/services/{ref}/revisions", "List the revisions that a service keeps", tag),
 		s.listRevisions)
-	handleThing(s, to.tenants, action("pause-service", "/services/{ref}/pause", "Pause a service's update", tag), changing(service.Pause), s.serviceOf)
-	handleThing(s, to.tenants, action("resume-service", "/services/{ref}/resume", "Continue a paused or failed update", tag), changing(service.Resume), s.serviceOf)
+	handleThing(s, to.tenants, action("pause-service", "/services/{ref}/pause", "Pause a service's update", tag), changing(s.config.Controller.PauseService), s.serviceOf)
+	handleThing(s, to.tenants, action("resume-service", "/services/{ref}/resume", "Continue a paused or failed update", tag), changing(s.config.Controller.ResumeService), s.serviceOf)
 }
 
 func (s *Server) putService(ctx context.Context, in *putService) (applied api.Applied, err error) {
@@ -113,15 +106,8 @@ func serviceApplied(result service.Result) api.Applied {
 }
 
 func (s *Server) deleteService(ctx context.Context, in *removal) error {
-	remove := service.Delete
-	if in.note(ctx); in.Purge {
-		remove = service.Purge
-	}
-	var members []cluster.Instance
-	row, err := s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		members = slices.Collect(state.Instances.By(s.config.Controller.View(), state.ByService, row.ID))
-		return remove(tx, row)
-	})
+	in.note(ctx)
+	row, members, err := s.config.Controller.DeleteService(ctx, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
 	if err == nil {
 		s.tellUndoMembers(ctx, row, members)
 	}
@@ -129,11 +115,7 @@ func (s *Server) deleteService(ctx context.Context, in *removal) error {
 }
 
 func (s *Server) scaleService(ctx context.Context, in *scaleService) (cluster.Service, error) {
-	var members []cluster.Instance
-	row, err := s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		members = slices.Collect(state.Instances.By(s.config.Controller.View(), state.ByService, row.ID))
-		return service.Scale(tx, s.config.Controller.Site(), row, in.Body.Count, in.Body.Force)
-	})
+	row, members, err := s.config.Controller.ScaleService(ctx, scopeOf(ctx), in.Ref, in.Body.Count, in.Body.Force, in.match()...)
 	if err == nil {
 		s.tellUndoMembers(ctx, row, members)
 	}
@@ -142,16 +124,7 @@ func (s *Server) scaleService(ctx context.Context, in *scaleService) (cluster.Se
 
 func (s *Server) restartService(ctx context.Context, in *restartService) (cluster.Service, error) {
 	how := cmp.Or(in.Body, &api.RestartService{})
-	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		return service.Restart(tx, s.config.Controller.Site(), row, how.Pull, how.Force)
-	})
-}
-
-// changeService runs a use case that changes one service.
-func (s *Server) changeService(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Service) error) (cluster.Service, error) {
-	return controller.Of(s.config.Controller, state.Services).Change(ctx, scopeOf(ctx), ref, m.match(), func(tx store.Tx, row *cluster.Service) error {
-		return cluster.Wrap(change(tx, row), "service %q", row.Name)
-	})
+	return s.config.Controller.RestartService(ctx, scopeOf(ctx), in.Ref, how.Pull, how.Force, in.match()...)
 }
 
 func (s *Server) serviceOf(row cluster.Service) api.Service {

@@ -13,8 +13,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/restore"
 	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	copies "github.com/ciaocloud/ciao/cluster/controller/subject"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type rollback struct {
@@ -32,37 +30,28 @@ func (s *Server) registerSnapshots(to audiences) {
 	// The operation id get-snapshot is taken by the store's backup.
 	handleThing(s, to.tenants, operation("get-data-snapshot", http.MethodGet, "/snapshots/{ref}", "Show one snapshot", tag), finding(cases.Get), s.snapshotOf)
 	handleEmpty(s, to.tenants, operation("delete-snapshot", http.MethodDelete, "/snapshots/{ref}", "Delete a snapshot, or cancel an unfinished one", tag),
-		func(ctx context.Context, in *changeOfTenant) error {
-			_, err := cases.Change(ctx, scopeOf(ctx), in.Ref, in.match(), snapshot.Delete)
-			return err
-		})
+		deleting(s.config.Controller.DeleteSnapshot))
 	watchAs(s, api.ChangeSnapshot, s.snapshotOf)
 
 	serveReads(s, to, controller.Of(s.config.Controller, state.Restores), s.restoreOf)
 	handle(s, to.tenants, action("rollback-instance", "/instances/{ref}/rollback", "Replace an instance's data by that of a snapshot or backup", "instances"),
-		rollingBack(s, state.Instances, copies.InstanceTarget))
+		s.rollingBack(s.config.Controller.RollBackInstance))
 	handle(s, to.tenants, action("rollback-volume", "/volumes/{ref}/rollback", "Replace a volume's data by that of a snapshot or backup", "volumes"),
-		rollingBack(s, state.Volumes, func(_ store.Reader, v cluster.Volume) copies.Target { return copies.VolumeTarget(v) }))
+		s.rollingBack(s.config.Controller.RollBackVolume))
 }
 
 func (s *Server) createSnapshot(ctx context.Context, in *creation[api.CreateSnapshot]) (api.Snapshot, error) {
-	var created cluster.Snapshot
-	err := s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
-		created, err = snapshot.Create(tx, s.config.Controller.Site(), scopeOf(ctx), snapshot.Request(in.Body))
-		return err
-	})
+	created, err := s.config.Controller.CreateSnapshot(ctx, scopeOf(ctx), snapshot.Request(in.Body))
 	return s.snapshotOf(created), err
 }
 
-func rollingBack[T any](s *Server, noun *state.Owned[T], target func(store.Reader, T) copies.Target) func(context.Context, *rollback) (api.Restore, error) {
+type rollBackFunc func(ctx context.Context, scope, ref string, request restore.Request, match ...controller.Tag) (cluster.Restore, error)
+
+func (s *Server) rollingBack(rollBack rollBackFunc) func(context.Context, *rollback) (api.Restore, error) {
 	return func(ctx context.Context, in *rollback) (api.Restore, error) {
 		callOf(ctx).noteFlag("--retry", in.Body.Retry)
 		callOf(ctx).noteFlag("--discard", in.Body.Discard)
-		var begun cluster.Restore
-		_, err := controller.Of(s.config.Controller, noun).Change(ctx, scopeOf(ctx), in.Ref, in.match(), func(tx store.Tx, row *T) (err error) {
-			begun, err = restore.RollBack(tx, noun.Meta(*row).Tenant, target(tx, *row), restore.Request(in.Body))
-			return err
-		})
+		begun, err := rollBack(ctx, scopeOf(ctx), in.Ref, restore.Request(in.Body), in.match()...)
 		return s.restoreOf(begun), err
 	}
 }
@@ -72,12 +61,7 @@ func (s *Server) restoreInstance(ctx context.Context, body api.CreateInstances) 
 	if !reflect.DeepEqual(body, api.CreateInstances{From: body.From, Name: body.Name, Count: 1}) {
 		return api.List[api.Instance]{}, fmt.Errorf("%w: from creates one instance as its copy describes it; give nothing else but a name", cluster.ErrInvalid)
 	}
-	var created cluster.Instance
-	var begun cluster.Restore
-	err := s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
-		created, begun, err = restore.CreateInstance(tx, s.config.Controller.Site(), scopeOf(ctx), body.From, body.Name)
-		return err
-	})
+	created, begun, err := s.config.Controller.CreateInstanceFrom(ctx, scopeOf(ctx), body.From, body.Name)
 	shown := s.instanceOf(created)
 	shown.Restore = begun.ID // even if it has finished by now
 	return api.List[api.Instance]{Items: []api.Instance{shown}}, err

@@ -75,11 +75,10 @@ func unfinished(b cluster.Backup) bool {
 
 // Select returns the ids of a tenant's instances and volumes, and refuses one that a run would
 // leave out.
-func (m *Manager) Select(tenant string, instances, volumes []string) (ids []string, err error) {
+func Select(r store.Reader, tenant string, instances, volumes []string) (ids []string, err error) {
 	if len(instances)+len(volumes) == 0 {
 		return nil, nil
 	}
-	r := m.Store.Latest()
 	all := inventoryOf(r, tenant)
 	for _, ref := range instances {
 		i, err := state.Instances.Find(r, tenant, ref)

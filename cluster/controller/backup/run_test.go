@@ -43,14 +43,14 @@ func TestRunCoversAllDataOnce(t *testing.T) {
 			w.check(w.BackedUp(v).IsZero() != slices.Contains([]string{"data", "wal", "reports", "detached"}, v.Name), "volume %s: backed up %v", v.Name, w.BackedUp(v))
 		}
 		for _, ref := range []string{"cache", "report", "stateless", "waiting"} {
-			_, err := w.Select(red, []string{ref}, nil)
+			_, err := Select(w.Store.Latest(), red, []string{ref}, nil)
 			w.refused(err, cluster.ErrConflict, ref)
 		}
 		for _, ref := range []string{"scratch", "logs", "cached", "unused"} {
-			_, err := w.Select(red, nil, []string{ref})
+			_, err := Select(w.Store.Latest(), red, nil, []string{ref})
 			w.refused(err, cluster.ErrConflict, ref)
 		}
-		_, err := w.Select(red, nil, []string{"foreign"})
+		_, err := Select(w.Store.Latest(), red, nil, []string{"foreign"})
 		w.refused(err, cluster.ErrNotFound, "foreign")
 	})
 }
