@@ -186,7 +186,7 @@ func (s *session) warnOfVariables(w io.Writer, current string) {
 		}
 	}
 	if tenant := s.host.Getenv(client.EnvTenant); tenant != "" {
-		tell(w, "warning: %s is set, so commands act for tenant %q; unset it to use the context's", client.EnvTenant, tenant)
+		tell(w, "warning: %s is set, so commands act for tenant %q; unset it to use the context's", client.EnvTenant, redact.Text(tenant))
 	}
 }
 

@@ -32,7 +32,7 @@ func TestMisplacedSecretsAreNotPrinted(t *testing.T) {
 		"CIAO_CONTROLLER=127.0.0.1:1 CIAO_ADMIN_CLIENT_CERT_FILE=% bat --suite smoke",
 		"bat --list --suite %",
 		"ccloudvm status %",
-		"ccloudvm create --dry-run %",
+		"ccloudvm create %",
 		"CIAO_TEMPLATES=% singlevm templates",
 		"singlevm env --directory %",
 	} {
