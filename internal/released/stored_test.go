@@ -25,6 +25,9 @@ func TestStore(t *testing.T) {
 	t.Run("0.3", func(t *testing.T) {
 		compareAnswers(t, "../../cluster/controller/testdata/store-8.backup", "testdata/store-8.json", "a575ff5f-56d1-4495-bf09-3274a143db8d")
 	})
+	t.Run("0.4", func(t *testing.T) {
+		compareAnswers(t, "testdata/store-14.backup", "testdata/store-14.json", "69af6347-84f7-44bc-9fb0-1e4ae4ac50aa")
+	})
 }
 
 func compareAnswers(t *testing.T, backupFile, answersFile, tenant string) {
