@@ -82,7 +82,7 @@ func (c Config) complete() error {
 	switch {
 	case c.APIKey == "" && !c.Anonymous && redact.HasKey(c.Certificate):
 		variable := EnvClientCert
-		if c.Operator { // Lookup may have taken either
+		if c.Operator || c.Certificate == os.Getenv(EnvAdminCert) { // Lookup may have taken either
 			variable = EnvAdminCert + " or " + variable
 		}
 		return failed(cluster.ErrInvalid, needsPath, variable, "the certificate and its key")

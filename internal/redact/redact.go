@@ -31,7 +31,7 @@ var (
 
 	token = lazyregexp.New(`(ciao1\.[0-9a-f]+\.)[\w-]{16,}|(ciao_(?:key|session|invitation)_)(?:[A-Z2-7]{16,}|[a-z2-7]{26,})`)
 	// userinfo also matches after one slash, which is what remains of a URL in a cleaned path.
-	userinfo = lazyregexp.New(`((?:://|https?:/)[^\s/:"\[]*:)([^\s"]+)@`)
+	userinfo = lazyregexp.New(`(://?[^\s/:"\[]*:)([^\s"]+)@`)
 	// portAndPath is not a password: https://registry:5000/app@sha256:….
 	portAndPath = lazyregexp.New(`^\d{1,5}/`)
 )

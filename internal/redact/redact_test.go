@@ -42,7 +42,7 @@ func TestTokensAndPasswords(t *testing.T) {
 		"no ciao1.9f3c.ABCDEFGHIJKLMNOP here": "no ciao1.9f3c.xxxxx here",
 		"ciao_key_ABCDEFGHIJKLMNOP":           "ciao_key_xxxxx",
 		"rest:https://ann@x:p@ss@host/a":      "rest:https://ann@x:xxxxx@host/a",
-		"open /home/https:/ann:pass@host":     "open /home/https:/ann:xxxxx@host",
+		"open /home/redis:/ann:pass@host":     "open /home/redis:/ann:xxxxx@host",
 		unparsed.Error():                      `parse "https://ann:xxxxx@host": invalid port ":xxxxx" after host`,
 	} {
 		if got := Text(text); got != want {

@@ -20,7 +20,7 @@ func TestMisplacedSecretsAreNotPrinted(t *testing.T) {
 		"CIAO_ADMIN_CLIENT_CERT_FILE=% ciao list nodes --controller 127.0.0.1:1",
 		"CIAO_API_KEY=k CIAO_CA_CERT_FILE=% ciao whoami --controller 127.0.0.1:1",
 		"CIAO_CONTEXT=% ciao whoami",
-		"CIAO_CONTEXT=% ciao list contexts",
+		"CIAO_CONTEXT=% ciao context list",
 		"ciao %",
 		"ciao login %",
 		"ciao whoami --cert %",
