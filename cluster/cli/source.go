@@ -24,7 +24,7 @@ func (s *session) source() *cli.Command {
 	return &cli.Command{
 		Name: "source", ArgsUsage: "PROJECT [FILE]", Usage: "Print the files that a project was deployed from",
 		UsageText:    "  ciao source shop\n  ciao source shop compose.yaml > compose.yaml",
-		Description:  "Without FILE, it prints all files and variables, each below its name. The values of secrets are not stored.",
+		Description:  "Without FILE, it prints all files and variables, each below its name.\nThe values of secrets are not stored.",
 		BashComplete: s.completeAll(sources),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			stored, err := c.SourceFiles(ctx, args[0])
