@@ -26,6 +26,7 @@ import (
 
 // Each page of the web UI shows a command, which must work when it is pasted into a shell.
 func TestCommandsOnPagesWork(t *testing.T) {
+	require.Slow(t)
 	require.Command(t, "bash")
 	for _, who := range []string{"owner", "operator"} {
 		t.Run(who, func(t *testing.T) {
