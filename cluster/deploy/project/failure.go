@@ -40,7 +40,7 @@ func (w *watch) failure(now *Project, s api.Service, at time.Time) *api.ServiceF
 		mounted := func(v api.Volume) bool { return now.mountedBy([]api.Service{s}, v) }
 		if i.State == cluster.Missing && (i.OnlyCopy || slices.ContainsFunc(now.Volumes, mounted)) {
 			reason := fmt.Sprintf("%s has its data on node %s, which does not answer; "+
-				"bring that node back, or ask an operator to run `ciao evacuate --lost` on it, which discards VOLUME data", i.Name, i.Node)
+				"bring that node back, or ask an operator to run `ciao evacuate --lost --restore` on it, which restores only data that has a backup", i.Name, i.Node)
 			return &api.ServiceFailure{Service: s.Name, Instance: i.Name, Cause: api.CauseStart, Reason: reason}
 		}
 		if !retrying(i) {

@@ -86,10 +86,11 @@ func (p *Project) checkReachable(ctx context.Context, needed func(api.Volume) bo
 		}
 		switch {
 		case v.State == cluster.VolumeLost:
-			problems = append(problems, conflict("volume %s is lost: %s; bring that node back, or give up the data with %s", v.Name, p.withNames(ctx, v.Reason), remedy))
+			problems = append(problems, conflict("volume %s is lost: %s; bring that node back, or restore a backup with `ciao rollback volume %s --to latest`; "+
+				"only if neither is possible, give up the data with %s", v.Name, p.withNames(ctx, v.Reason), v.Name, remedy))
 		case v.NodeMissing:
 			problems = append(problems, conflict("volume %s is on node %s, which does not answer; bring that node back, "+
-				"or ask an operator to run `ciao evacuate --lost` on it, and give up the data with %s", v.Name, p.withNames(ctx, v.Node), remedy))
+				"or ask an operator to run `ciao evacuate --lost --restore` on it, which restores only data that has a backup", v.Name, p.withNames(ctx, v.Node)))
 		}
 	}
 	return deploy.Unchanged(problems)

@@ -91,7 +91,7 @@ func TestMissingNodeWithDataEndsTheWait(t *testing.T) {
 		t.Errorf("it gives up on a service that can be replaced elsewhere: %+v", f)
 	}
 	p.Workloads = map[string]api.Workload{"db": {Volumes: []api.VolumeSpec{{Volume: "data", Target: "/data"}}}}
-	if f := w.failure(p, db, time.Now()); f == nil || !strings.Contains(f.Reason, "evacuate --lost") {
+	if f := w.failure(p, db, time.Now()); f == nil || !strings.Contains(f.Reason, "evacuate --lost --restore") {
 		t.Errorf("it waits for the node of a volume: %+v", f)
 	}
 }
