@@ -161,7 +161,7 @@ func TestMistakesWithBackups(t *testing.T) {
 	parallel(t)
 	a, access := withRepository(t)
 	typo := filepath.Join(t.TempDir(), "typo")
-	refuses(t, 2, []string{"create", "repository", "again", shopBucket, access[0], access[1], access[2], typo}, typo+" does not")
+	refuses(t, 2, []string{"create", "repository", "again", shopBucket, access[0], access[1], access[2], typo}, "the --password-file does not")
 	if _, err := os.Stat(typo); err == nil {
 		t.Error("the useless password has stayed")
 	}

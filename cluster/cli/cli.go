@@ -30,7 +30,10 @@ import (
 // Main runs the command line and returns the exit code.
 func Main(ctx context.Context, version string, local host.Commands, args []string, streams terminal.Streams) int {
 	s := &session{host: local}
-	return terminal.Run(ctx, s.app(version), args, streams, exitCode, s.hints())
+	app := s.app(version)
+	err := withoutSurplusSecret(terminal.Execute(ctx, app, args, streams, s.hints()))
+	terminal.Report(streams.Err, app.Name, err)
+	return terminal.ExitCode(err, exitCode)
 }
 
 // exitCodes by class, in the order in which they are looked for: an error may be of several, the
@@ -148,6 +151,7 @@ type action func(ctx context.Context, c *client.Client, args []string, streams t
 // as makes the action of a command from ours.
 func (s *session) as(operator bool, do action) cli.ActionFunc {
 	return func(run *cli.Context) error {
+		s.warnOfEmptyKey(run.App.ErrWriter)
 		c, err := s.client(operator)
 		if err != nil {
 			return err

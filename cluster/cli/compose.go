@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -49,6 +50,11 @@ func (s *session) compose() *cli.Command {
 
 // options adds the process's environment, input and working directory to the flags.
 func (m *composer) options(run *cli.Context, services []string) (options compose.Options, err error) {
+	for _, name := range m.flags.EnvFiles {
+		if _, err := os.Stat(name); err != nil && strings.Contains(name, "=") { // the variables may be secret
+			return options, terminal.Usage("--env-file: cannot open the file; check that you gave its path, and not its content")
+		}
+	}
 	options = m.flags
 	options.Services, options.Environ, options.Stdin = services, m.host.Environ(), run.App.Reader
 	options.WorkingDir, err = m.host.Getwd()

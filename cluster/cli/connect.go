@@ -2,8 +2,10 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"os"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
@@ -25,6 +27,18 @@ func (s *session) settings(operator bool) (client.Config, error) {
 		return local, nil
 	}
 	return config, nil
+}
+
+// warnOfEmptyKey warns if a saved login is used because the API key is empty, as it is when a CI
+// system lacks the secret. The shell warns once, at its start.
+func (s *session) warnOfEmptyKey(w io.Writer) {
+	if s.shell != nil || s.config.Context != "" || !slices.Contains(s.host.Environ(), client.EnvAPIKey+"=") {
+		return
+	}
+	const text = "warning: %s is set but empty, so the login of %s is used instead; set it to a key, or unset it"
+	if config, err := s.settings(user); err == nil && (config.Context != "" || config.Origin == DefaultConfig) {
+		tell(w, text, client.EnvAPIKey, config.Origin)
+	}
 }
 
 func selected(config client.Config) bool {

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -27,13 +28,13 @@ func (e *environmentFlags) flags() []cli.Flag {
 // name without a value takes it from the caller's environment.
 func (e *environmentFlags) read(ctx context.Context) (map[string]string, error) {
 	all := map[string]string{}
-	for _, name := range e.files {
+	for n, name := range e.files {
 		if name == "" {
 			return nil, terminal.Usage("--env-file is empty; name a file, or omit it")
 		}
 		variables, err := interruptible(ctx, func() ([]config.Variable, error) { return config.LoadEnvFile(name) })
 		if err != nil {
-			return nil, err
+			return nil, cluster.Wrap(host.WithoutFileName(err), "env file %d", n+1)
 		}
 		for _, v := range variables {
 			all[v.Name] = v.Value

@@ -3,6 +3,7 @@ package cli_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -60,11 +61,14 @@ func execute(ctx context.Context, t *testing.T, args []string, streams terminal.
 	return cli.Main(ctx, "1.2.3", hostOf(t), args, streams)
 }
 
-// setenv is like t.Setenv, but also works in a parallel test.
+// setenv is like t.Setenv, but also works in a parallel test. An empty value unsets the variable.
 func setenv(t *testing.T, name, value string) {
 	h, private := hostOf(t).(*privateHost)
 	if !private {
 		t.Setenv(name, value)
+		if value == "" {
+			os.Unsetenv(name)
+		}
 		return
 	}
 	old := h.Getenv(name)

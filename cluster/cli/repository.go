@@ -51,6 +51,9 @@ func repositorySettings(run *cli.Context, generated *bool) (settings api.Reposit
 	}
 	password := func(name string) (_ string, err error) {
 		if generated != nil {
+			if generatedPassword.MatchString(name) {
+				return "", terminal.Usage("this is a password, not a path; name the file that contains it")
+			}
 			if *generated, err = client.GeneratePasswordFile(name); err != nil {
 				return "", err
 			}
@@ -70,7 +73,7 @@ func repositorySettings(run *cli.Context, generated *bool) (settings api.Reposit
 func readFlag[T any](run *cli.Context, name string, into **T, read func(string) (T, error), failure *error) {
 	if *failure == nil && run.IsSet(name) {
 		value, err := interruptible(run.Context, func() (T, error) { return read(run.String(name)) })
-		*into, *failure = &value, cluster.Wrap(err, "--%s", name)
+		*into, *failure = &value, cluster.Wrap(host.WithoutFileName(err), "--%s", name)
 	}
 }
 
@@ -124,13 +127,13 @@ up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default
 				}
 				r, err = s.ownerOfRepository(run, c).CreateRepository(ctx, request)
 				warn(streams.Err, schedule.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
-				switch file := run.String("password-file"); {
+				switch file := run.String("password-file"); { // never printed: it may be a password
 				case generated && cluster.CauseOf(err) == cluster.CausePassword:
-					return r, also(fmt.Errorf("%w: a repository exists at that address, but %s does not; name the file with its password", cluster.ErrInvalid, file), os.Remove(file))
+					return r, also(fmt.Errorf("%w: a repository exists at that address, but the --password-file does not; name the file with its password", cluster.ErrInvalid), os.Remove(file))
 				case generated && err != nil: // the repository may have been initialized with it
-					fmt.Fprintf(streams.Err, "%s did not exist, so it now has a new password. That opens no earlier repository.\n", file)
+					fmt.Fprintln(streams.Err, "The --password-file did not exist, so it now has a new password. That opens no earlier repository.")
 				case generated:
-					fmt.Fprintf(streams.Err, "Generated a password in %s. Keep a copy elsewhere: without it, nobody can read the backups.\n", file)
+					fmt.Fprintln(streams.Err, "The --password-file did not exist, so it now has a new password. Keep a copy elsewhere: without it, nobody can read the backups.")
 				}
 				if err != nil || !r.ReadOnly {
 					return r, err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/keyfile"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -84,6 +85,7 @@ func readSecret(ctx context.Context, name, prompt string, streams terminal.Strea
 	switch fd, typed := terminal.Keyboard(streams.In); {
 	case name != "" && name != "-":
 		value, err = interruptible(ctx, func() ([]byte, error) { return keyfile.ReadStart(name, limit) })
+		err = cluster.Wrap(host.WithoutFileName(err), "--file")
 	case typed:
 		value, err = promptSecret(ctx, fd, prompt, streams)
 	default:

@@ -61,6 +61,7 @@ For a shell inside an instance, use "ciao exec -it INSTANCE sh".`,
 				initial: s.config,
 			}
 			defer sh.connections.Close()
+			s.warnOfEmptyKey(run.App.ErrWriter)
 			config, err := s.settings(user)
 			if err != nil && s.config.Context != "" {
 				return err
@@ -86,7 +87,7 @@ func (sh *shell) run(ctx context.Context, command cmdline.Command, in io.Reader)
 		streams.In = strings.NewReader(command.Input)
 	}
 	app, hints := sh.app()
-	err := terminal.Execute(ctx, app, withoutProgram(command.Words), streams, hints)
+	err := withoutSurplusSecret(terminal.Execute(ctx, app, withoutProgram(command.Words), streams, hints))
 	sh.connections.CloseAfter(err)
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/daemon"
@@ -74,12 +75,12 @@ func (f *restoreFlags) archive(run *cli.Context) (install.Archive, error) {
 func (f *restoreFlags) secrets() (settings backup.Settings, err error) {
 	password, err := config.LoadPassword(f.password)
 	if settings.Password = &password; err != nil {
-		return settings, cluster.Wrap(err, "--password-file")
+		return settings, cluster.Wrap(host.WithoutFileName(err), "--password-file")
 	}
 	if f.credentials != "" {
 		keys, err := config.LoadS3Credentials(f.credentials)
 		if settings.Credentials = new(backup.Credentials(keys)); err != nil {
-			return settings, cluster.Wrap(err, "--credentials")
+			return settings, cluster.Wrap(host.WithoutFileName(err), "--credentials")
 		}
 	}
 	if f.ca != "" {
