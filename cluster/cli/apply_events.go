@@ -56,3 +56,10 @@ func warn(log io.Writer, warnings ...string) {
 		fmt.Fprintln(log, "warning:", terminal.Printable(text))
 	}
 }
+
+func printExposure(log io.Writer, e deploy.Exposure) {
+	for _, text := range e.Notes {
+		notes(log)(text)
+	}
+	warn(log, e.Warnings...)
+}

@@ -70,3 +70,13 @@ services: [{name: a, workload: w, port: 80, routes: [{%s}]}]`
 		says(t, 0, line, `warning: compose.yaml:1: .*basicauth`)
 	}
 }
+
+func TestDirectChangesNameWhatTheyExpose(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	const text = "workloads: [{name: w, kind: container, image: w, stop_grace: 0s, %s}]\nservices: [{name: a, workload: w, update: {stable: 0s}, %s}]"
+	works(t, "apply", "--wait", "-f", file(t, fmt.Sprintf(text, "ports: [{port: 80, published: 8080}]", "")))
+	works(t, "apply", "-f", file(t, fmt.Sprintf(text, "", "routes: [{host: a.example, path: /admin, port: 80, allow: [10.0.0.0/8]}]")))
+	says(t, 0, "rollback service a", `published port 8080:80/tcp`, `warning: a.example/admin .* bypasses`)
+	says(t, 0, "update service a --host b.example --port 80", `gets the URL https://b.example`, `warning: b.example/admin .* bypasses`)
+}

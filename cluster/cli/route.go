@@ -3,12 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -88,7 +90,7 @@ func routeFlags(edit *nouns.RouteEdit) []cli.Flag {
 }
 
 // editRoutes changes the routes of a service, unless somebody else changes the service meanwhile.
-func editRoutes(ctx context.Context, c *client.Client, ref string, edit nouns.RouteEdit) (api.Service, error) {
+func editRoutes(ctx context.Context, c *client.Client, ref string, edit nouns.RouteEdit, log io.Writer) (api.Service, error) {
 	service, tag, err := c.ServiceWithTag(ctx, ref)
 	if err == nil {
 		service.Routes, err = edit.Apply(service.Routes)
@@ -96,5 +98,9 @@ func editRoutes(ctx context.Context, c *client.Client, ref string, edit nouns.Ro
 	if err != nil {
 		return service, err
 	}
-	return c.IfUnchanged(tag).SetRoutes(ctx, ref, service.Routes)
+	exposure := deploy.ExposureOfRoutes(ctx, c, service, service.Routes)
+	if service, err = c.IfUnchanged(tag).SetRoutes(ctx, ref, service.Routes); err == nil {
+		printExposure(log, exposure)
+	}
+	return service, err
 }

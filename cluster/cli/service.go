@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
@@ -10,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -52,10 +54,15 @@ func (s *session) createService() *cli.Command {
 			if request.Workload == "" {
 				request.Workload = args[0]
 			}
+			var exposure deploy.Exposure
+			if len(request.Routes) > 0 {
+				exposure = deploy.ExposureOf(ctx, c, api.PlanRequest{Services: []api.PlannedService{{Name: args[0], PutService: request}}})
+			}
 			created, err := c.CreateService(ctx, args[0], request)
 			if err != nil {
 				return workloads.hint(ctx, c, request.Workload, err)
 			}
+			printExposure(streams.Err, exposure)
 			return s.changedServices(ctx, c, streams, wait, []api.Service{created}, rolledOut)
 		}),
 	})
@@ -111,7 +118,7 @@ func (s *session) restartService() *cli.Command {
 		&cli.BoolFlag{Name: "pull", Destination: &request.Pull, Usage: "pull the image again, and replace the instances"},
 		forceFlag(&request.Force),
 	}
-	return s.changeServices("restart", "Restart the instances of services by a rolling update", flags, func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
+	return s.changeServices("restart", "Restart the instances of services by a rolling update", flags, func(ctx context.Context, c *client.Client, ref string, _ io.Writer) (api.Service, error) {
 		return c.RestartService(ctx, ref, request)
 	})
 }
@@ -123,9 +130,9 @@ func (s *session) updateService() *cli.Command {
 		terminal.Repeated(&cli.StringFlag{Name: "remove-host", Usage: "remove the route `HOST[/PATH]`; may be repeated"}, &edit.Remove),
 		&cli.BoolFlag{Name: "pause", Destination: &pause, Usage: "update no further instances"},
 		&cli.BoolFlag{Name: "resume", Destination: &resume, Usage: "continue a paused or failed update"})
-	command := s.changeServices("update", "Change the routes of services, or pause or resume their updates", flags, func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
+	command := s.changeServices("update", "Change the routes of services, or pause or resume their updates", flags, func(ctx context.Context, c *client.Client, ref string, log io.Writer) (api.Service, error) {
 		if !edit.Empty() {
-			return editRoutes(ctx, c, ref, edit)
+			return editRoutes(ctx, c, ref, edit, log)
 		}
 		if pause {
 			return c.PauseService(ctx, ref)
@@ -149,10 +156,16 @@ func (s *session) updateService() *cli.Command {
 	return command
 }
 
+// serviceChange changes one service, and writes its notes and warnings to log.
+type serviceChange func(ctx context.Context, c *client.Client, ref string, log io.Writer) (api.Service, error)
+
 // changeServices returns a command that starts or steers the updates of the named services.
-func (s *session) changeServices(verb, usage string, flags []cli.Flag, do fetch[api.Service]) *cli.Command {
+func (s *session) changeServices(verb, usage string, flags []cli.Flag, change serviceChange) *cli.Command {
 	var wait serviceWait
 	command := services.withNames(s, verb, usage, s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+		do := func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
+			return change(ctx, c, ref, streams.Err)
+		}
 		return each(ctx, c, services, args, services.Get, do, func(changed []api.Service) error {
 			return s.changedServices(ctx, c, streams, wait, changed, rolledOut)
 		})

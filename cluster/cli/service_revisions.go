@@ -2,12 +2,14 @@ package cli
 
 import (
 	"context"
+	"io"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -44,11 +46,17 @@ func (s *session) rollback() *cli.Command {
 		forceFlag(&force),
 		&cli.Uint64Flag{Name: "to", Destination: &to, DefaultText: "the last good one", Usage: "`REVISION` from `ciao list revisions`"},
 	}
-	service := s.changeServices("rollback", usage, flags, func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
+	service := s.changeServices("rollback", usage, flags, func(ctx context.Context, c *client.Client, ref string, log io.Writer) (changed api.Service, err error) {
+		exposure := deploy.ExposureOf(ctx, c, api.PlanRequest{Rollbacks: []api.PlannedRollback{{Service: ref, Revision: to, Force: force}}})
 		if to == 0 {
-			return c.RollBackService(ctx, ref, force)
+			changed, err = c.RollBackService(ctx, ref, force)
+		} else {
+			changed, err = c.RollBackServiceTo(ctx, ref, to, force)
 		}
-		return c.RollBackServiceTo(ctx, ref, to, force)
+		if err == nil {
+			printExposure(log, exposure)
+		}
+		return changed, err
 	})
 	change := service.Action
 	service.Action = func(run *cli.Context) error {

@@ -86,6 +86,26 @@ func (r *reader) boundPorts(d document) {
 	}
 }
 
+// emptyAddress stands for the address of a port such as ":8080:80", which compose-go would read as
+// "8080:80". No host can have it.
+const emptyAddress = "0.0.0.1"
+
+var portWithEmptyAddress = lazyregexp.New(`^(?:\[\])?(:[^:]*:[^:]+)$`)
+
+// markEmptyAddresses lets the translation refuse those ports, if they remain after overrides and
+// profiles.
+func markEmptyAddresses(d document) {
+	for _, service := range pairs(child(d.root, "services")) {
+		if ports := child(service, "ports"); ports != nil {
+			for _, item := range ports.Content {
+				if found := portWithEmptyAddress.FindStringSubmatch(item.Value); found != nil {
+					item.Value = emptyAddress + found[1]
+				}
+			}
+		}
+	}
+}
+
 // expand copies a node without its aliases and merge keys. Values keep the place of their anchor.
 func (r *reader) expand(d document, n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {

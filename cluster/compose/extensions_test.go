@@ -29,6 +29,7 @@ func TestEmptiedRestrictions(t *testing.T) {
 		"routes: [{host: a.org, port: 80, allow: '${A:-}'}]":   "allow: …has no value",
 		"routes: [{host: a.org, port: 80, allow: ['${A:-}']}]": "is not an address",
 		"routes: [{host: a.org, port: 80, allow: []}]":         "allow: is empty",
+		"routes: [{host: a.org, port: 80, path: '${A:-}'}]":    "path: …has no value",
 		"security_groups: ": "has no value",
 		"publish: ":         "has no value",
 	} {

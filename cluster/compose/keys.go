@@ -113,7 +113,7 @@ var rules = []rule{
 	{ignored, inService + ".networks.*", "driver_opts gw_priority interface_name mac_address priority use_service_name_alias", noEffect},
 	{refused, inService + ".networks.*", "ipv4_address ipv6_address link_local_ips", needsNames},
 	{supported, inService + ".ports", "target published protocol mode", "`ports`, at the CNCI's address in either mode; TCP and UDP"},
-	{supported, inService + ".ports", "host_ip", "a port on a loopback address is not published; another address is ignored with a note"},
+	{supported, inService + ".ports", "host_ip", "a port on a loopback address is not published; an empty address is refused; another is ignored with a note"},
 	{ignored, inService + ".ports", "name app_protocol", noEffect},
 
 	{supported, inService + ".volumes", "type source target read_only bind volume tmpfs", "see [Mounts](#mounts); the types are `volume`, `bind` and `tmpfs`"},

@@ -158,6 +158,8 @@ func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool
 	switch host = host.Unmap(); {
 	case err != nil:
 		s.t.refuse(k, "%.40q is not a port; use a number from 1 to 65535", p.Published)
+	case p.HostIP == emptyAddress:
+		s.t.refuse(k, "the address before the port is empty; set it to 127.0.0.1 to keep the port private, or to 0.0.0.0 to publish it to everybody")
 	case badHost != nil:
 		s.t.refuse(k, "%.60q is not an IP address; correct or remove host_ip", p.HostIP)
 	case host.IsLoopback():

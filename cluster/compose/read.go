@@ -130,6 +130,7 @@ func (r *reader) merge(s scope, documents []document, base bool, use func(model 
 	for n, d := range documents {
 		r.interpolate(d, d.root, nil, s.env)
 		r.boundPorts(d)
+		markEmptyAddresses(d)
 		included[n] = r.include(s, d, all)
 		all = append(all, included[n]...)
 		bases := r.extend(s, d, included[n])

@@ -52,7 +52,10 @@ func (s *service) routes(x routeKeys) {
 	}
 	if fields["host"] == nil && fields["routes"] == nil {
 		if routes, labels := s.traefikRoutes(); len(routes) > 0 {
-			x.Listed, keyOf = routes, func(path string) key { return labelOf(labels, path) }
+			for _, r := range routes {
+				x.Listed = append(x.Listed, config.ListedRoute{Route: r, Path: r.Path})
+			}
+			keyOf = func(path string) key { return labelOf(labels, path) }
 		}
 	} else if x.Host != "" || len(x.Listed) > 0 {
 		s.warnOfIgnoredGuards()

@@ -160,7 +160,7 @@ func TestUntranslatableTraefikLabels(t *testing.T) {
 
 		"R.a.middlewares=${AUTH:-}":                       "an empty name among its middlewares",
 		"R.a.entrypoints=":                                "an empty name among its entrypoints",
-		"traefik.enable=":                                 "is not about an HTTP router",
+		"traefik.enable=":                                 "is neither true nor false",
 		"R.a.entrypoints=vpn":                             "the entry point vpn may not be public",
 		"R.a.tls.options=mutual@file":                     "routes have no tls.options",
 		"R.a.service=api@internal":                        "define no service api@internal",
@@ -240,4 +240,26 @@ func TestIgnoredGuardsAreNamed(t *testing.T) {
 	}
 	f := besideProxy("", "image: traefik, command: [--entrypoints.web.http.middlewares=auth@file]")
 	wantLines(t, load(t, f.write(t)).Warnings, "…do not apply the middlewares of Traefik's own")
+}
+
+func TestLabelsWithSecrets(t *testing.T) {
+	for label, want := range map[string]string{
+		"traefik.frontend.auth.basic":                "is not about an HTTP router",
+		"S.a.loadbalancer.server.url":                "routes have no",
+		"traefik.http.middlewares.m.basicauth.users": "no route applies the middleware m",
+	} {
+		p := load(t, labelled(false, "R.a.rule=Host('a.org')\n"+label+"=u:hunter2").write(t))
+		if got := fmt.Sprint(p.Notes, p.Warnings); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			t.Errorf("%s: got %s, want %q without the value", label, got, want)
+		}
+	}
+}
+
+func TestEmptyAddressOfAPort(t *testing.T) {
+	for _, port := range []string{"${A:-}:8080:80", "[${A:-}]:8080:80", "${A:-}::80/udp"} {
+		f := webWith("ports: ['" + port + "']")
+		wantLines(t, refusalOf(t, f.write(t)), "compose.yaml:4: …the address before the port is empty")
+		f["compose.override.yaml"] = "services: {web: {ports: !override ['8080:80']}}"
+		load(t, f.write(t))
+	}
 }

@@ -89,6 +89,9 @@ func (s *service) traefikRoutes() ([]cluster.Route, []key) {
 		return nil, nil
 	}
 	routes, rules, bad := s.translateTraefik(labels)
+	if bad == nil && (s.t.appliesTraefik || len(routes) > 0) {
+		s.warnOfUnattachedGuards(labels)
+	}
 	switch {
 	case len(routes) > 0 && !explicit && static.unknown != "":
 		text := "Traefik may hide this service, because " + static.unknown + "; add the label traefik.enable=true or traefik.enable=false"
@@ -98,7 +101,7 @@ func (s *service) traefikRoutes() ([]cluster.Route, []key) {
 			s.t.note(rules[0], s.Name, "its labels make no route, and "+text)
 		}
 	case bad != nil && s.t.appliesTraefik:
-		s.t.refuse(bad.at, "%s; remove the label, or give the service routes in its x-ciao", bad.why)
+		s.t.refuse(bad.at, "%s; give the service routes in its x-ciao, and if the label protects it, give them `allow` or check clients in the service itself", bad.why)
 	case bad != nil:
 		s.t.note(bad.at, s.Name, "Traefik's labels make no route, and have no equivalent: "+bad.why)
 	case len(routes) == 0:
@@ -122,6 +125,19 @@ func (s *service) traefikRoutes() ([]cluster.Route, []key) {
 
 // guardLabel matches the labels with which proxies ask for a password or check addresses.
 var guardLabel = lazyregexp.New(`(?i)(basic|digest|forward)_?auth|auth\.(basic|digest|forward)|(allow|white)list\.sourcerange`)
+
+// warnOfUnattachedGuards names the protecting middlewares that a service with translated routers
+// defines. None of those routers uses them, but an entry point may have.
+func (s *service) warnOfUnattachedGuards(labels traefikLabels) {
+	middlewares := labels.objects("middlewares")
+	for _, name := range sorted(middlewares) {
+		options := sorted(middlewares[name])
+		if n := slices.IndexFunc(options, guardLabel.MatchString); n >= 0 {
+			s.t.warn(middlewares[name][options[n]].at, "no route applies the middleware %.60s; if it should protect the service, "+
+				"give the service routes with `allow` in its x-ciao, or check clients in the service itself", name)
+		}
+	}
+}
 
 // warnOfIgnoredGuards names the labels that may have protected a service whose routes come from its
 // x-ciao. It does not quote the definition of a middleware, which may have a password.
@@ -187,9 +203,11 @@ func (s *service) translateTraefik(labels traefikLabels) (routes []cluster.Route
 		return nil, nil, &untranslatable{s.key.at("label_file"), "label files are not read, and may add a middleware"}
 	}
 	for _, name := range sorted(labels) {
-		_, notBool := strconv.ParseBool(labels[name].value)
-		if !(name == "enable" && notBool == nil) && !hasPrefix(name, "docker.", "swarm.", "http.routers.", "http.services.", "http.middlewares.") {
-			return nil, nil, labels[name].because("traefik.%.60s=%.40s is not about an HTTP router of Traefik 2 or 3", name, labels[name].value)
+		if _, err := strconv.ParseBool(labels[name].value); name == "enable" && err != nil {
+			return nil, nil, labels[name].because("traefik.enable is neither true nor false")
+		}
+		if name != "enable" && !hasPrefix(name, "docker.", "swarm.", "http.routers.", "http.services.", "http.middlewares.") {
+			return nil, nil, labels[name].because("traefik.%.60s is not about an HTTP router of Traefik 2 or 3", name)
 		}
 	}
 	routers, services := labels.objects("routers"), labels.objects("services")
@@ -303,8 +321,10 @@ func backendOf(router traefikLabels, services map[string]traefikLabels) (r clust
 		case option == "loadbalancer.server.scheme" && one.value == "http":
 		case option == "loadbalancer.passhostheader" && one.value == "true":
 		case option == "loadbalancer.responseforwarding.flushinterval":
-		default:
+		case option == "loadbalancer.server.port", option == "loadbalancer.server.scheme", option == "loadbalancer.passhostheader":
 			return r, one.because("routes have no %.60s=%.40s", option, one.value)
+		default: // its value may be secret, as in a URL or a header
+			return r, one.because("routes have no %.60s", option)
 		}
 	}
 	return r, nil

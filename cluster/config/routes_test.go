@@ -39,6 +39,7 @@ func TestBadRoutes(t *testing.T) {
 		"port: 80":                               "line 4, column 9: services[0].port: is the port of routes",
 		"host: a.org\n  port: 0":                 "line 5, column 9: services[0].port: must be from 1 to 65535",
 		"routes:\n  - {host: a.org, path: v1}":   `line 5, column 25: services[0].routes[0].path: "v1" is not a path prefix`,
+		"routes: [{host: a.org, path: }]":        "services[0].routes[0].path: has no value",
 		"routes: [{host: a.org, allow: []}]":     "services[0].routes[0].allow: is empty",
 		"routes: [{host: a.org, allow: }]":       "services[0].routes[0].allow: has no value",
 		"host: A.org\n  routes: [{host: a.org}]": `line 4, column 9: services[0].host: "a.org" is listed twice`,

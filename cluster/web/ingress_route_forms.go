@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
@@ -195,6 +196,9 @@ func removeRoute(r *request) (outcome, error) {
 
 // setRoutes replaces a service's routes unless it has changed, and leads to its page.
 func (r *request) setRoutes(s api.Service, tag string, routes []cluster.Route, notice string) (outcome, error) {
+	for _, text := range deploy.ExposureOfRoutes(r.Context(), r.Client, s, routes).Warnings {
+		notice += " Warning: " + text + "."
+	}
 	_, err := r.Client.IfUnchanged(tag).SetRoutes(r.Context(), s.ID, routes)
 	if cluster.CauseOf(err) == cluster.CauseChanged {
 		err = fmt.Errorf("%w: %s has changed since you opened this form, so nothing was done; open it again", cluster.ErrConflict, s.Name)

@@ -98,7 +98,7 @@ func (e *serviceEdit) plan(r *request) (put api.PutService, err error) {
 		return put, err
 	}
 	if e.Same = plan.Services[0].Result == api.PutUnchanged; !e.Same { // it may only have spelled out a default
-		e.Review, err = newReview(e.Service, e.Tag, e.Current, recipe, plan.Services[0].Applied)
+		e.Review, err = newReview(e.Service, e.Tag, e.Current, recipe, plan.Services[0].Applied, plan)
 	}
 	put.Force = false
 	return put, err

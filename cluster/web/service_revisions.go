@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/web/diff"
 )
 
@@ -31,7 +32,7 @@ func (r *request) revisionsOf(s api.Service) (all revisions, err error) {
 	all = make(revisions, len(listed))
 	for k := 0; k < len(listed) && err == nil; k++ {
 		all[k].ServiceRevision = listed[k]
-		if all[k].recipe, err = recipeOf(listed[k].Workload); err == nil {
+		if all[k].recipe, err = deploy.RecipeOf(listed[k].Workload); err == nil {
 			all[k].Definition, err = definitionOf(all[k].recipe)
 		}
 	}
@@ -92,7 +93,7 @@ func serviceRevisions(r *request) (page, error) {
 // after a rollback. It is for workload.html, which is useful without them.
 func (r *request) Diverged(w api.Workload) (found []api.Service) {
 	const most = 10
-	recipe, _ := recipeOf(w)
+	recipe, _ := deploy.RecipeOf(w)
 	definition, _ := definitionOf(recipe)
 	services, _ := r.Client.Services(r.Context())
 	services = slices.DeleteFunc(services, func(s api.Service) bool { return s.Workload != w.Name || s.Tenant != w.Tenant })
@@ -114,11 +115,12 @@ type review struct {
 	Workload    api.CreateWorkload // afterwards
 	Diff        diff.Diff
 	Ephemeral   []string // paths of the volumes that are deleted with their instances
+	Exposure    []string // newly published ports and lost protections
 	// Digest identifies what the user has seen, so that a consent covers nothing else.
 	Digest string
 }
 
-func newReview(s api.Service, tag string, from revision, to api.CreateWorkload, planned api.Applied) (*review, error) {
+func newReview(s api.Service, tag string, from revision, to api.CreateWorkload, planned api.Applied, plan api.Plan) (*review, error) {
 	definition, err := definitionOf(to)
 	if err != nil {
 		return nil, err
@@ -126,6 +128,7 @@ func newReview(s api.Service, tag string, from revision, to api.CreateWorkload, 
 	seen, err := json.Marshal([]any{tag, definition, planned.Effect, planned.Notes})
 	digest := sha256.Sum256(seen)
 	v := &review{Applied: planned, Service: s, Workload: to, Diff: diff.Lines(from.Definition, definition), Digest: hex.EncodeToString(digest[:16])}
+	v.Exposure = slices.Concat(plan.Notes, plan.Warnings)
 	for _, volume := range from.recipe.Volumes {
 		if volume.Ephemeral && !volume.ReadOnly && planned.Effect == cluster.EffectReplace {
 			v.Ephemeral = append(v.Ephemeral, cmp.Or(volume.Target, "a disk"))
@@ -186,7 +189,7 @@ func (r *request) planRollback() (b rollback, err error) {
 	} else if err != nil {
 		return b, err
 	}
-	b.Review, err = newReview(b.Service, b.tag, all.current(), b.Target.recipe, plan.Rollbacks[0])
+	b.Review, err = newReview(b.Service, b.tag, all.current(), b.Target.recipe, plan.Rollbacks[0], plan)
 	return b, err
 }
 

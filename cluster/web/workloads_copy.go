@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -16,22 +17,12 @@ func (r *request) copyOf(ref string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	wanted, err := recipeOf(original)
+	wanted, err := deploy.RecipeOf(original)
 	if err != nil {
 		return "", err
 	}
 	wanted.Name = r.freeWorkloadName(original.Name)
 	return definitionOf(wanted)
-}
-
-// recipeOf returns the request for a private workload that equals an existing one.
-func recipeOf(w api.Workload) (recipe api.CreateWorkload, err error) {
-	data, err := json.Marshal(w)
-	if err == nil {
-		err = json.Unmarshal(data, &recipe) // it has the same keys, and omits the empty ones
-	}
-	recipe.Visibility = ""
-	return recipe, err
 }
 
 // definitionOf writes a workload as its file.

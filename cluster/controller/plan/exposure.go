@@ -17,6 +17,7 @@ import (
 // before and after its steps, because requests can pass from one service's route to another's.
 type exposure struct {
 	routes  []exposedRoute
+	ports   map[string][]cluster.PortSpec    // published ones, for every service
 	groups  map[string]cluster.SecurityGroup // by name
 	members map[string][]string              // names of groups, by "service NAME" or "job NAME"
 }
@@ -28,7 +29,7 @@ type exposedRoute struct {
 }
 
 func exposureOf(r store.Reader, tenant string) exposure {
-	e := exposure{groups: map[string]cluster.SecurityGroup{}, members: map[string][]string{}}
+	e := exposure{ports: map[string][]cluster.PortSpec{}, groups: map[string]cluster.SecurityGroup{}, members: map[string][]string{}}
 	for g := range state.SecurityGroups.By(r, state.ByTenant, tenant) {
 		e.groups[g.Name] = g
 	}
@@ -41,8 +42,10 @@ func exposureOf(r store.Reader, tenant string) exposure {
 		}
 		spec := s.Current.Spec
 		e.members["service "+s.Name] = spec.SecurityGroups
+		e.ports[s.Name] = spec.Ports
 		for _, route := range s.Spec.Routes {
-			e.routes = append(e.routes, exposedRoute{route, s.Name, route.Redirect == "" && publishes(spec, route.PortOf(spec))})
+			route.Port = route.PortOf(spec)
+			e.routes = append(e.routes, exposedRoute{route, s.Name, route.Redirect == "" && publishes(spec, route.Port)})
 		}
 	}
 	slices.SortFunc(e.routes, func(a, b exposedRoute) int {
@@ -64,7 +67,7 @@ func publishes(spec cluster.WorkloadSpec, port int) bool {
 // that of r's service.
 func (e exposure) serving(r exposedRoute) (best exposedRoute, found bool) {
 	for _, other := range e.routes {
-		matches := other.Host == r.Host && strings.HasPrefix(r.Path+"/", other.Path+"/")
+		matches := other.Host == r.Host && other.covers(r.Path)
 		if matches && (!found || len(other.Path) > len(best.Path) || other.Path == best.Path && other.service == r.service) {
 			best, found = other, true
 		}
@@ -72,15 +75,83 @@ func (e exposure) serving(r exposedRoute) (best exposedRoute, found bool) {
 	return best, found
 }
 
-// since returns a note for each new URL, and a warning for each protection that has gone away.
+func (r exposedRoute) covers(path string) bool { return strings.HasPrefix(path+"/", r.Path+"/") }
+
+// serves reports whether a route gets the requests for a path of its host.
+func (e exposure) serves(r exposedRoute, path string) bool {
+	request := r
+	request.Path = path
+	best, found := e.serving(request)
+	return found && best.Path == r.Path
+}
+
+// bypasses describes each route that admits more clients to what another one restricts: it is below
+// that route, or leads to the same port and path from another host. Routes in skip are left out.
+func (e exposure) bypasses(skip map[string]bool) (texts []string) {
+	for _, guard := range e.routes {
+		if len(guard.Allow) == 0 || guard.Redirect != "" {
+			continue
+		}
+		for _, r := range e.routes {
+			below := r.Host == guard.Host && r.Path != guard.Path && guard.covers(r.Path)
+			beside := r.Host != guard.Host && r.service == guard.service && r.Port == guard.Port
+			if !below && !beside || r.Redirect != "" || skip[r.Name()] {
+				continue
+			}
+			path := max(r.Path, guard.Path) // the longer one, if one covers the other
+			added := slices.DeleteFunc(slices.Clone(r.Allow), guard.allows)
+			if (len(r.Allow) == 0 || len(added) > 0) && (below || e.serves(r, path) && e.serves(guard, path)) {
+				texts = append(texts, fmt.Sprintf("%s of service %s is open to %s, which bypasses the `allow` of %s; to restrict it, give %[1]s a route with the same list",
+					r.Host+path, r.service, clients(added), guard.Name()))
+			}
+		}
+	}
+	return texts
+}
+
+// newPorts describes the ports that existing services did not publish before.
+func (e exposure) newPorts(before exposure) (texts []string) {
+	for _, name := range slices.Sorted(maps.Keys(before.ports)) {
+		for _, p := range e.ports[name] {
+			if !slices.Contains(before.ports[name], p) {
+				texts = append(texts, fmt.Sprintf("service %s gets the published port %s", name, portText(p)))
+			}
+		}
+	}
+	return texts
+}
+
+// portText writes a port as in 8080:80/tcp.
+func portText(p cluster.PortSpec) string {
+	numbers := func(first int) string {
+		if p.Count() == 1 {
+			return fmt.Sprint(first)
+		}
+		return fmt.Sprintf("%d-%d", first, first+p.Count()-1)
+	}
+	text := numbers(p.Port) + "/" + string(cmp.Or(p.Protocol, cluster.TCP))
+	if p.Published != 0 {
+		text = numbers(p.Published) + ":" + text
+	}
+	if p.Address == cluster.AtExternalIP {
+		text += " at its external IPs"
+	}
+	return text
+}
+
+// since returns a note for each new URL and published port, and a warning for each protection that
+// has gone away or can now be bypassed.
 func (e exposure) since(before exposure) (notes, warnings []string) {
+	warned := map[string]bool{} // by route
 	for _, now := range e.routes {
 		was, found := before.serving(now)
 		if !found || was.URL() != now.URL() || was.service != now.service || was.Redirect != "" && now.Redirect == "" {
 			notes = append(notes, fmt.Sprintf("service %s gets the URL %s, open to %s", now.service, now.URL(), clients(now.Allow)))
 		}
 		if found {
-			warnings = append(warnings, lostProtections(now.Name(), was, now)...)
+			lost := lostProtections(now.Name(), was, now)
+			warnings = append(warnings, lost...)
+			warned[now.Name()] = len(was.Allow) > 0 && len(lost) > 0
 		}
 	}
 	for _, was := range before.routes {
@@ -88,6 +159,12 @@ func (e exposure) since(before exposure) (notes, warnings []string) {
 			warnings = append(warnings, lostProtections(was.Name(), was, now)...)
 		}
 	}
+	notes = append(notes, e.newPorts(before)...)
+	known := map[string]bool{}
+	for _, text := range before.bypasses(nil) {
+		known[text] = true
+	}
+	warnings = append(warnings, slices.DeleteFunc(e.bypasses(warned), func(text string) bool { return known[text] })...)
 	for _, name := range slices.Sorted(maps.Keys(e.groups)) {
 		if lifted := liftedDirections(before, e, []string{name}, []string{name}); lifted != "" {
 			warnings = append(warnings, fmt.Sprintf("security group %s no longer restricts %s connections", name, lifted))

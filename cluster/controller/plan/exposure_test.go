@@ -23,6 +23,13 @@ func TestChangesOfExposure(t *testing.T) {
 	plain, redirect, published, emptied := open, open, closed, member("in")
 	plain.Certificate, redirect.Redirect, published.published = cluster.NoCertificate, "b.org", true
 	emptied.groups["in"] = cluster.SecurityGroup{}
+	guard := route("web", "/admin", office)
+	second, secondGuard := open, guard
+	second.Host, secondGuard.Host = "b.org", "b.org"
+	ports := func(all ...cluster.PortSpec) exposure {
+		return exposure{ports: map[string][]cluster.PortSpec{"web": all}}
+	}
+	ssh, web := cluster.PortSpec{Port: 22}, cluster.PortSpec{Port: 80, Last: 81, Published: 8080}
 	for name, test := range map[string]struct {
 		before, after exposure
 		want          []string
@@ -40,6 +47,12 @@ func TestChangesOfExposure(t *testing.T) {
 		"unencrypted":     {routes(open), routes(plain), []string{"http://a.org", "loses HTTPS"}},
 		"former redirect": {routes(redirect), routes(open), []string{"gets the URL"}},
 		"published":       {routes(closed), routes(published), []string{"bypasses"}},
+		"second host":     {routes(guard), routes(guard, second), []string{"gets the URL", "b.org/admin of service web is open to everybody"}},
+		"guarded host":    {routes(guard, secondGuard), routes(guard, second, secondGuard), []string{"gets the URL"}},
+		"known bypass":    {routes(guard, second), routes(guard, second), nil},
+		"both new":        {routes(), routes(admin, route("web", "/admin/x")), []string{"gets the URL", "gets the URL", "`allow` of a.org/admin;"}},
+		"new port":        {ports(ssh), ports(ssh, web), []string{"published port 8080-8081:80-81/tcp"}},
+		"new service":     {exposure{}, ports(web), nil},
 		"stricter group":  {member("in"), member("both"), nil},
 		"laxer group":     {member("both"), member("in"), []string{"job j leaves security group both, so nothing restricts its outbound"}},
 		"emptied group":   {member("in"), emptied, []string{"group in no longer restricts inbound"}},

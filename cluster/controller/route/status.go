@@ -119,17 +119,21 @@ func (o *Observer) checkNodesFor(problemOf func(NodeStatus) string) finding {
 			}
 		}
 	}
+	var stale string
+	if slices.ContainsFunc(o.Nodes, func(n NodeStatus) bool { return !n.Connected }) {
+		stale = "; a node that is cut off but still runs keeps serving the previous routes and allow lists, so reconnect it or shut it down to enforce a change"
+	}
 	switch {
 	case serving == 0 && broken < len(o.Nodes):
 		f := waits("", "the ingress's nodes are connecting to the controller") // no cause, so that API clients keep waiting
 		f.Passing = true
 		return f
 	case serving == 0:
-		f := waits(cluster.CauseNoIngress, "no ingress node serves it, which an operator must repair: node %s: %s", first.Hostname, first.Problem)
+		f := waits(cluster.CauseNoIngress, "no ingress node serves it, which an operator must repair: node %s: %s%s", first.Hostname, first.Problem, stale)
 		f.Since = first.Changed
 		return f
 	case broken > 0:
-		reason := fmt.Sprintf("only %d of %d ingress nodes serve it, which an operator must repair: node %s: %s", serving, len(o.Nodes), first.Hostname, first.Problem)
+		reason := fmt.Sprintf("only %d of %d ingress nodes serve it as declared, which an operator must repair: node %s: %s%s", serving, len(o.Nodes), first.Hostname, first.Problem, stale)
 		return finding{Cause: cluster.CauseNoIngress, Reason: reason, Passing: true} // Observer.Concern reports it
 	}
 	return finding{}
