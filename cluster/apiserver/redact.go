@@ -143,8 +143,8 @@ func summaryOf(i cluster.Instance) string {
 	switch {
 	case i.Reason == "":
 		return ""
-	case i.Cause.OfPull(): // not Why, which guesses from the wording of older reasons
-		return i.Reason
+	case i.Cause.OfPull():
+		return "cannot pull its image"
 	}
 	return cmp.Or(i.Summary, exitSummary(i.ExitCode))
 }

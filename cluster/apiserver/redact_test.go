@@ -40,11 +40,11 @@ func TestRedactionDoesNotDependOnWording(t *testing.T) {
 
 func TestViewersReadSummaries(t *testing.T) {
 	for want, i := range map[string]cluster.Instance{
-		"":                                   {ExitCode: new(0)},
-		"manifest unknown":                   {Reason: "manifest unknown", Cause: cluster.CausePull},
-		"exited with code 1":                 {Reason: "exited with code 1", ExitCode: new(1)},
-		"exited with code 127 " + api.Hidden: {Reason: "sh: hunter2: not found", ExitCode: new(127)},
-		"no room " + api.Hidden:              {Reason: "no room; the last node said: hunter2", Summary: "no room"},
+		"":                                    {ExitCode: new(0)},
+		"cannot pull its image " + api.Hidden: {Reason: "manifest unknown", Cause: cluster.CausePull},
+		"exited with code 1":                  {Reason: "exited with code 1", ExitCode: new(1)},
+		"exited with code 127 " + api.Hidden:  {Reason: "sh: hunter2: not found", ExitCode: new(127)},
+		"no room " + api.Hidden:               {Reason: "no room; the last node said: hunter2", Summary: "no room"},
 	} {
 		if got := redactInstance(api.Instance{Reason: i.Reason, Summary: summaryOf(i)}).Reason; got != want {
 			t.Errorf("%q became %q, want %q", i.Reason, got, want)
