@@ -114,8 +114,12 @@ func (s *Site) execute(file, name string, data any) ([]byte, error) {
 	if s.templates[file] == nil {
 		return nil, errors.New("there is no template " + file)
 	}
+	set, err := s.templates[file]()
+	if err != nil {
+		return nil, err
+	}
 	var out bytes.Buffer
-	err := s.templates[file].ExecuteTemplate(&out, name, data)
+	err = set.ExecuteTemplate(&out, name, data)
 	return showControls(out.Bytes()), err
 }
 

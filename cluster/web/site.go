@@ -40,8 +40,8 @@ type Site struct {
 	config    Config
 	logger    *slog.Logger
 	mux       *http.ServeMux
-	templates map[string]*template.Template // by file name
-	assets    map[string]asset              // by file name
+	templates map[string]func() (*template.Template, error) // by file name
+	assets    map[string]asset                              // by file name
 	notices   notices
 	pulses    pulses
 	streams   shares

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/web/live"
@@ -24,9 +25,11 @@ type asset struct{ text, version string }
 // load reads templates/web: parts/*.html are shared, every other HTML file is a page, and the rest
 // are static files.
 func (s *Site) load() error {
-	s.assets, s.templates = map[string]asset{}, map[string]*template.Template{}
-	shared := template.New("").Option("missingkey=zero").Funcs(functions).Funcs(template.FuncMap{"asset": s.assetAddress, "icon": s.icon})
-	pages := map[string]string{}
+	s.assets, s.templates = map[string]asset{}, map[string]func() (*template.Template, error){}
+	newSet := func() *template.Template {
+		return template.New("").Option("missingkey=zero").Funcs(functions).Funcs(template.FuncMap{"asset": s.assetAddress, "icon": s.icon})
+	}
+	shared, checked := newSet(), newSet()
 	for _, name := range templates.Names("web") {
 		text, err := templates.Read(name)
 		switch {
@@ -39,18 +42,18 @@ func (s *Site) load() error {
 				return err
 			}
 		default:
-			pages[name] = text
+			if err := parse(checked, name, text); err != nil {
+				return err
+			}
+			// Each page needs its own copy of all parts, which is made when it is first shown.
+			s.templates[path.Base(name)] = sync.OnceValues(func() (*template.Template, error) {
+				own, err := shared.Clone()
+				if err != nil {
+					return nil, err
+				}
+				return own, parse(own, name, text)
+			})
 		}
-	}
-	for name, text := range pages {
-		own, err := shared.Clone()
-		if err != nil {
-			return err
-		}
-		if err := parse(own, name, text); err != nil {
-			return err
-		}
-		s.templates[path.Base(name)] = own
 	}
 	return nil
 }
