@@ -1,5 +1,7 @@
 package singlevm
 
+//test:race release
+
 import (
 	"bytes"
 	"context"

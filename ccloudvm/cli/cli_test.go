@@ -1,5 +1,7 @@
 package cli
 
+//test:race release
+
 import (
 	"bytes"
 	"context"

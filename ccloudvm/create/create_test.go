@@ -1,5 +1,6 @@
 package create
 
+//test:race release
 //test:tier push
 
 import (

@@ -113,6 +113,7 @@ func TestResolve(t *testing.T) {
 
 // TestDiskOfTheHostFillsUp: a guest waits for room, and goes on when there is some.
 func TestDiskOfTheHostFillsUp(t *testing.T) {
+	require.Slow(t)
 	require.Root(t)
 	m := testManager(t)
 	state := m.Layout.State

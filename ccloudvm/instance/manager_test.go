@@ -1,5 +1,6 @@
 package instance
 
+//test:race release
 //test:tier push
 
 import (

@@ -108,6 +108,7 @@ const passwd = "root:x:0:0::/root:/bin/sh\nme:x:1000:1000::/home/me:/bin/sh\n"
 // TestProxyOfPackageManagers: each gets its own setting, which follows a change, and removing the
 // proxy restores the distribution's files.
 func TestProxyOfPackageManagers(t *testing.T) {
+	require.Slow(t)
 	for _, test := range []struct{ name, existing, text, file, want string }{
 		{"apt", "etc/apt/sources.list", "", "etc/apt/apt.conf.d/00ccloudvm-proxy",
 			"Acquire::http::Proxy \"http://me:p%40ss@office:1\";\nAcquire::https::Proxy \"http://office:2\";\nAcquire::http::Proxy::mirror.corp \"DIRECT\";\n"},

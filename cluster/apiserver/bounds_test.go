@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // largeWorkload takes about 360 KB in the store, because JSON escapes each < in six bytes.
@@ -27,6 +28,7 @@ func wantRefusal(t *testing.T, err error, bound string) {
 }
 
 func TestTenantCannotFillTheStore(t *testing.T) {
+	require.Slow(t)
 	a := apiservertest.New(t)
 	ctx := t.Context()
 	green, operator := a.Client(a.Tenant(apiservertest.Green)), a.Client(a.Operator())

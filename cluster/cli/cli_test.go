@@ -1,5 +1,6 @@
 package cli_test
 
+//test:race release
 //test:tier push
 
 import (

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/stream"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // writeBoth writes one service as manifest.yaml of project m, and as compose.yaml of project c.
@@ -49,6 +50,7 @@ services: [{name: m-%[1]s, workload: m-%[1]s}]
 }
 
 func TestMountEditsGetOneVerdict(t *testing.T) {
+	require.Slow(t)
 	parallel(t)
 	a := apiservertest.NewCluster(t)
 	become(t, a)

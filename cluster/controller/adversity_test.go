@@ -103,6 +103,7 @@ func dropNth(operand ssntp.Operand, lost int, dropped *bool) func(int, ssntp.Fra
 
 // With a tenth of all frames lost, repeated or delivered late, the story ends the same.
 func TestLossRepetitionAndDisorder(t *testing.T) {
+	require.Slow(t)
 	for seed := range uint64(40) {
 		inWorld(t, func(w *world) {
 			w.fake.addNode(2)
@@ -172,6 +173,7 @@ func (c *crashing) Commit(ctx context.Context, commit store.RawTx) (store.Revisi
 
 // Whichever commit the controller is killed at, before or after it, its successor ends the story.
 func TestKilledAtAnyCommit(t *testing.T) {
+	require.Slow(t)
 	for _, after := range []bool{false, true} {
 		for at, more := 1, true; more; at++ {
 			synctest.Test(t, func(t *testing.T) {

@@ -78,6 +78,7 @@ func TestOnlyOneInstanceTakesRoomBeforeItsCNCI(t *testing.T) {
 }
 
 func TestRefusedInstancesDoNotFloodTheScheduler(t *testing.T) {
+	require.Slow(t)
 	inWorld(t, func(w *world) {
 		const count = 1024
 		other, asked := w.addTenant("blue"), 0

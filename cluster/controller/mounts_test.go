@@ -9,10 +9,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // Each step of an update must fit into one transaction.
 func TestServiceWithTheMostMounts(t *testing.T) {
+	require.Slow(t)
 	for name, entry := range map[string]func(w *world, name string) cluster.VolumeSpec{
 		"shared": func(w *world, name string) cluster.VolumeSpec {
 			return cluster.VolumeSpec{Volume: w.volume(name).Name, Shared: true}

@@ -152,6 +152,7 @@ func (h haul) told(reason string) bool {
 }
 
 func TestMovesSurviveRandomHistories(t *testing.T) {
+	require.Slow(t)
 	outcomes := map[cluster.MovePhase]int{}
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

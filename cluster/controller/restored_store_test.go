@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // backUp keeps the rows of now.
@@ -265,6 +266,7 @@ func TestRestoredStoreStartsWhatWasDeletedSince(t *testing.T) {
 // whatever that was, the instances of the backup come to rest, no instance runs twice, and the
 // cluster works.
 func TestRestoredStoreConverges(t *testing.T) {
+	require.Slow(t)
 	for seed := range uint64(20) {
 		inWorld(t, func(w *world) {
 			w.fake.addNode(2)

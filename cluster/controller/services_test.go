@@ -76,6 +76,7 @@ func TestPutRightAfterDelete(t *testing.T) {
 }
 
 func TestUpdateSurvivesAFaultAtEveryStep(t *testing.T) {
+	require.Slow(t)
 	faults := map[string]func(w *world, node string){
 		"controller": func(w *world, _ string) { w.restart() },
 		"scheduler": func(w *world, _ string) {

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/catalog"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -305,6 +306,7 @@ func TestLargestBatch(t *testing.T) {
 }
 
 func TestLargeRecipesUnfoldInBoundedTransactions(t *testing.T) {
+	require.Slow(t)
 	inWorld(t, func(w *world) {
 		spec := containerSpec()
 		spec.Environment = map[string]string{}

@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdtest"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
@@ -93,6 +94,7 @@ func eventually(t *testing.T, what string, condition func() bool) {
 // the one that the controller talks to. Requests go on; nothing that was answered is lost; what is
 // recorded by way of a member that has returned reaches the controller.
 func TestControllerOutlivesMembers(t *testing.T) {
+	require.Slow(t)
 	etcd := etcdtest.New(t)
 	operator := runTestController(t, etcd)
 	eventually(t, "the controller answers", func() bool { _, err := operator.Tenants(t.Context()); return err == nil })

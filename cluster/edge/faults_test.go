@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // scene has a member that gives a command, and the host of its remote containers.
@@ -82,6 +83,7 @@ func atEveryStep(t *testing.T, prepare func(scene), command func(context.Context
 }
 
 func TestFaultAtEveryStepOfRun(t *testing.T) {
+	require.Slow(t)
 	atEveryStep(t, func(scene) {}, func(ctx context.Context, s scene) error {
 		_, err := s.asker.Run(ctx, edgeapi.Run{Containers: []edgeapi.Container{container("far", 200), container("near", 100)}}, nil)
 		return err
@@ -115,6 +117,7 @@ func TestFaultAtEveryStepOfStop(t *testing.T) {
 }
 
 func TestFaultAtEveryStepOfExit(t *testing.T) {
+	require.Slow(t)
 	atEveryStep(t, func(s scene) {
 		s.asker.mustRun(container("own", 200))
 		s.host.mustRun(container("hosted", 100))

@@ -1,5 +1,7 @@
 package install_test
 
+//test:race release
+
 import (
 	"bytes"
 	"context"

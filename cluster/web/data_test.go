@@ -1,5 +1,6 @@
 package web_test
 
+//test:race release
 //test:tier push
 
 import (

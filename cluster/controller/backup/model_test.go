@@ -23,6 +23,7 @@ import (
 // TestRandomHistories changes instances, volumes, nodes and the leader at random, beside runs and
 // maintenance, and checks every commit.
 func TestRandomHistories(t *testing.T) {
+	require.Slow(t)
 	var results sync.Map
 	for seed := range uint64(16) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

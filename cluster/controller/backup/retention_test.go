@@ -18,6 +18,7 @@ import (
 )
 
 func TestKeptAgreesWithRestic(t *testing.T) {
+	require.Slow(t)
 	const zone = "America/New_York"
 	location, err := time.LoadLocation(zone)
 	require.NoError(t, err)

@@ -411,6 +411,7 @@ func TestAddressStaysUntilAnOlderNodeIsUpgraded(t *testing.T) {
 }
 
 func TestLargeRunKeepsFewInstances(t *testing.T) {
+	require.Slow(t)
 	inWorld(t, func(w *world) {
 		const count = cluster.MaxKeptInstances + 2
 		w.put(cluster.JobSpec{Count: count})
@@ -478,6 +479,7 @@ func TestTemporaryJobOutlivesAnOutageButNotItsClient(t *testing.T) {
 }
 
 func TestRandomHistories(t *testing.T) {
+	require.Slow(t)
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(w *world) {

@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 var errFull = fmt.Errorf("%w: the disk is full", cluster.ErrUnavailable)
@@ -281,6 +282,7 @@ func (w *world) checkQuiet() {
 
 // The world checks each restore and each start. In the end, the system must converge.
 func TestRandomHistories(t *testing.T) {
+	require.Slow(t)
 	finished := 0
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -15,9 +15,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestRollbackOfAVolumeWithManyInstances(t *testing.T) {
+	require.Slow(t)
 	inWorld(t, func(w *world) {
 		w.withDatabase()
 		for n := range store.MaxOperations {

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 const (
@@ -460,6 +461,7 @@ func TestPutRefusesWhatCannotWork(t *testing.T) {
 
 // Whatever users and nodes do, the service keeps its promise, converges, and leaves only volumes.
 func TestRandomHistories(t *testing.T) {
+	require.Slow(t)
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, func(w *world) { w.randomHistory(seed) }) })
 	}

@@ -9,9 +9,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestOneTenantCannotTakeAllPorts(t *testing.T) {
+	require.Slow(t)
 	db, err := memstore.Open(t.Context(), Schema(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)

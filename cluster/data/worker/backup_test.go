@@ -253,6 +253,7 @@ func TestStagingCopiesAreACache(t *testing.T) {
 }
 
 func TestWayBackFromDamage(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	n, rows := newBackupNode(t, t.TempDir()), noise(1<<20)
 	n.what.Volumes = n.what.Volumes[:1]
@@ -289,6 +290,7 @@ func TestWayBackFromDamage(t *testing.T) {
 }
 
 func TestBackupWarnsOfWhatItAlters(t *testing.T) {
+	require.Slow(t)
 	t.Parallel()
 	n := newBackupNode(t, t.TempDir())
 	odd := n.places[0]

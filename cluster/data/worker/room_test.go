@@ -80,6 +80,7 @@ func TestRestoreEvictsOnlyIfAllPartsFit(t *testing.T) {
 
 // A manifest does not say how much of a disk is allocated.
 func TestRestoreOfUnknownSizeIsMeasured(t *testing.T) {
+	require.Slow(t)
 	require.Command(t, "qemu-img")
 	directory, fill := require.Disk(t, 80<<20)
 	n := newBackupNode(t, directory)

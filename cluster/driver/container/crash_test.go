@@ -109,6 +109,7 @@ func TestCrashWhileVolumesChange(t *testing.T) {
 
 // The engine does not protect a container from removal while it exports it.
 func TestCancelledCreateLeavesTheProbeToItsCopy(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	require.Root(t)
 	n := newNode(t, "")

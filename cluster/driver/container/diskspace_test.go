@@ -15,6 +15,7 @@ import (
 // engine is refused for want of room, and what is started is to be tried again, with the engine's
 // words; the driver says so, and all works when there is room.
 func TestFullDisk(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	engine := newPrivateEngine(t)
 	n := newNode(t, engine.host)

@@ -1,5 +1,6 @@
 package container_test
 
+//test:race release
 //test:tier push
 
 import (

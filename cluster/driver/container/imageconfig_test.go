@@ -69,6 +69,7 @@ func (n *node) likeDocker28(t *testing.T, diffID string) *ours.Driver {
 // An uploaded and a pulled image share a layer. Docker 28.0 to 29.1.1 with containerd's store omit
 // the pulled one's configuration by themselves; for other engines a proxy does.
 func TestIncompleteImageLosesNothing(t *testing.T) {
+	require.Slow(t)
 	t.Parallel() // it mostly waits for the engine
 	require.Docker(t)
 	r, n := registrytest.Start(t), newNode(t, "")

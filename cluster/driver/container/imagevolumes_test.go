@@ -44,6 +44,7 @@ func TestStatusReportsImageVolumes(t *testing.T) {
 }
 
 func TestNewRootKeepsImageVolumes(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNode(t, "")
 	c := n.changing(t, n.image(t, declaring("/srv/db"), 2)).with()

@@ -128,6 +128,7 @@ func TestTerminal(t *testing.T) {
 }
 
 func TestNetworkSysctls(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	require.Root(t)
 	for networks, n := range []*node{newNode(t, ""), newNetworkedNode(t)} {

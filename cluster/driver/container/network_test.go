@@ -89,6 +89,7 @@ func (n *node) checkFirstInstruction(t *testing.T) {
 // With servers of its own, a container needs the engine's resolver. The spare network of an earlier
 // container has none, so it must not be used.
 func TestDockerDNSWithOwnServers(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNetworkedNode(t)
 	plain := n.instance(t, "true")
@@ -239,6 +240,7 @@ func (n *node) networkOf(t *testing.T, instance driver.Instance) string {
 // TestNetworkComesAndGoes gives each instance a network, takes all away before the start, and
 // leaves them to instances that come later, also when another launcher has taken over meanwhile.
 func TestNetworkComesAndGoes(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNetworkedNode(t)
 	one, two := n.instance(t, untilStopped), n.instance(t, untilStopped)

@@ -16,6 +16,7 @@ import (
 
 // The workload's user replaces the image's for the program and for exec, and can write to volumes.
 func TestUser(t *testing.T) {
+	require.Slow(t)
 	require.Docker(t)
 	n := newNode(t, "")
 	image := n.image(t, container.Config{User: "7:7"}, 0)

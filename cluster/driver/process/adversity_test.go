@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/driver/drivertest"
 	"github.com/ciaocloud/ciao/cluster/driver/process"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // processes reads the noted processes of all instances that run: shim first, then runtime.
@@ -203,6 +204,7 @@ func launch(description string) int {
 // and it was never run twice at a time: each run takes a directory that a second one would find
 // taken, and gives it back when it ends.
 func TestKilledLauncher(t *testing.T) {
+	require.Slow(t)
 	n := newNode(t)
 	self, err := os.Executable()
 	if err != nil {

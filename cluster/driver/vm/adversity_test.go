@@ -132,6 +132,7 @@ func TestFrozenQEMUIsReported(t *testing.T) {
 // A guest that fills the node's disk halts, its machine says so, can be stopped and started, and
 // goes on when there is room.
 func TestFullDisk(t *testing.T) {
+	require.Slow(t)
 	b := newBench(t)
 	instances := t.TempDir()
 	if err := syscall.Mount("none", instances, "tmpfs", 0, "size=16m"); err != nil {

@@ -76,6 +76,7 @@ func (a *fakeAgent) serve(conn net.Conn) {
 }
 
 func TestGuestAgent(t *testing.T) {
+	require.Slow(t)
 	c := newCounter(t, t.TempDir(), withAgent)
 	c.copies.GuestAgent = true
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

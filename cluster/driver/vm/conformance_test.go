@@ -1,5 +1,6 @@
 package vm
 
+//test:race release
 //test:tier push
 
 import (

@@ -172,6 +172,7 @@ func testPrefixes(t *testing.T, directory string, mirrors bool) {
 }
 
 func TestCopiesArePrefixes(t *testing.T) {
+	require.Slow(t)
 	t.Run("Mirrors", func(t *testing.T) {
 		directory, _ := require.Disk(t, 300<<20)
 		testPrefixes(t, directory, true)
@@ -180,6 +181,7 @@ func TestCopiesArePrefixes(t *testing.T) {
 }
 
 func TestFailedCopiesLeaveNothing(t *testing.T) {
+	require.Slow(t)
 	directory, _ := require.Disk(t, 300<<20)
 	c := newCounter(t, directory, nil)
 	small, _ := require.Disk(t, 4<<20)
@@ -221,6 +223,7 @@ func TestFailedCopiesLeaveNothing(t *testing.T) {
 }
 
 func TestMonitorLeavesThePauseAlone(t *testing.T) {
+	require.Slow(t)
 	c := newCounter(t, t.TempDir(), nil)
 	machine := c.carrier(c.instance.ID)
 	monitor, err := c.greet(t.Context(), machine)

@@ -1,5 +1,6 @@
 package kernel_test
 
+//test:race release
 //test:tier push
 
 import (

@@ -86,6 +86,7 @@ func randomPolicy(chance *rand.Rand, instances ...*instance) (policy securitygro
 
 // Two tenants have equal addresses, and so equal MACs, on one node, and each has its own groups.
 func TestGroupsAgreeWithAllows(t *testing.T) {
+	require.Slow(t)
 	m1 := newMachine(t)
 	m2 := m1.beside("node-2")
 	red1, blue := m1.tenant("red", 8301), m1.tenant("blue", 8302)

@@ -1,5 +1,6 @@
 package etcdembed_test
 
+//test:race release
 //test:tier push
 
 import (

@@ -135,6 +135,7 @@ func openOn(t *testing.T, s *etcdembed.Server) *store.DB {
 
 // TestCompaction: history does not grow for ever, and the file shrinks when most of it is free.
 func TestCompaction(t *testing.T) {
+	require.Slow(t)
 	s := start(t, etcdembed.Config{Dir: quickDirectory(t)})
 	db := openOn(t, s)
 	fill := strings.Repeat("x", 5000)
