@@ -18,7 +18,7 @@ import (
 // Route makes the ingress send the requests for a host and a path to a service.
 type Route struct {
 	Host        string        `json:"host" doc:"DNS name that clients use"`
-	Path        string        `json:"path,omitempty" doc:"prefix of whole path segments, which is not stripped; / by default"`
+	Path        string        `json:"path,omitempty" null:"refused" want:"a prefix such as /api" doc:"prefix of whole path segments, which is not stripped; / by default"`
 	Port        int           `json:"port,omitempty" doc:"port of the instances; by default that of the health check, or the workload's only TCP port"`
 	Protocol    RouteProtocol `json:"protocol,omitempty" doc:"what the instances speak: http (the default), or h2c for gRPC"`
 	Allow       []string      `json:"allow,omitzero" required:"false" null:"refused" want:"a list of clients such as [10.8.0.0/16]" maxItems:"64" doc:"addresses or prefixes of the clients that may use it; all by default"`

@@ -53,7 +53,7 @@ func (s *service) routes(x routeKeys) {
 	if fields["host"] == nil && fields["routes"] == nil {
 		if routes, labels := s.traefikRoutes(); len(routes) > 0 {
 			for _, r := range routes {
-				x.Listed = append(x.Listed, config.ListedRoute{Route: r, Path: r.Path})
+				x.Listed = append(x.Listed, r)
 			}
 			keyOf = func(path string) key { return labelOf(labels, path) }
 		}

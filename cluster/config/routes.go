@@ -10,25 +10,15 @@ import (
 
 // RouteKeys declare the routes of a service, in a manifest and in a Compose file's x-ciao.
 type RouteKeys struct {
-	Host   string        `yaml:"host"` // short for one more route
-	Port   int           `yaml:"port"` // of the routes that name none
-	Listed []ListedRoute `yaml:"routes" like:"{host: shop.example.org, path: /api, port: 8080}"`
-}
-
-// ListedRoute is a route in a file. Its Path replaces that of Route and must not be written empty,
-// because an unset variable would then publish all paths.
-type ListedRoute struct {
-	cluster.Route
-	Path string `yaml:"path" null:"refused" want:"a prefix such as /api"`
+	Host   string          `yaml:"host"` // short for one more route
+	Port   int             `yaml:"port"` // of the routes that name none
+	Listed []cluster.Route `yaml:"routes" like:"{host: shop.example.org, path: /api, port: 8080}"`
 }
 
 // Expand returns the canonical routes, with that of Host last. written reports whether the file has
 // a key.
 func (k RouteKeys) Expand(written func(key string) bool) (routes []cluster.Route, problems cluster.Problems) {
-	for _, listed := range k.Listed {
-		listed.Route.Path = listed.Path
-		routes = append(routes, listed.Route)
-	}
+	routes = slices.Clone(k.Listed)
 	if k.Host != "" {
 		routes = append(routes, cluster.Route{Host: k.Host})
 	}
