@@ -148,7 +148,7 @@ func needsActive(i cluster.Instance, rule string) error {
 	if err := state.CheckArrived(i.Arriving, "instance "+i.Name); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: instance %s is %s, and %s; start it (`ciao start instance`) or wait for it (`ciao wait instance`)", cluster.ErrConflict, i.Name, i.State, rule)
+	return fmt.Errorf("%w: instance %s is %s, and %s; wait for it (`ciao wait instance`), or start it if it was stopped (`ciao start instance`)", cluster.ErrConflict, i.Name, i.State, rule)
 }
 
 func nodeMissing(i cluster.Instance) error {
