@@ -2,13 +2,10 @@ package singlevm
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
 
 // pageLimit bounds the commands of one page, among which virtual machines may have to boot.
@@ -34,7 +32,7 @@ func TestMachineManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.manual(append([]string{"../README.md"}, pages...), func(text string) (string, int, error) { return pageCommands(text, "") })
+	m.manual(append([]string{"../README.md"}, pages...), func(text string) (string, int, error) { return machinetest.PageCommands(text, "") })
 }
 
 // TestDevelopmentVMManual types the commands of the page on ccloudvm that boot Debian. They take
@@ -49,7 +47,7 @@ func TestDevelopmentVMManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	script, count, err := pageCommands(string(text), t.Name())
+	script, count, err := machinetest.PageCommands(string(text), t.Name())
 	if err != nil || count == 0 {
 		t.Fatalf("%s:%v, %d commands", page, err, count)
 	}
@@ -71,7 +69,7 @@ func TestMachineExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.manual(append(files, "../examples/compose/compose.yaml"), exampleCommands)
+	m.manual(append(files, "../examples/compose/compose.yaml"), machinetest.ExampleCommands)
 }
 
 // manual runs the commands of files on one cluster of two nodes. What a file leaves in it is
@@ -134,76 +132,6 @@ func typed(t *testing.T, programs, prelude, name, script string) {
 	}
 }
 
-// expectation is at the end of a command whose output must have that text, at the latest after some
-// time.
-var expectation = regexp.MustCompile(`^(.*\S) +# → (.+)$`)
-
-// typedLine is a line of a user as the test runs it.
-func typedLine(line string) string {
-	if found := expectation.FindStringSubmatch(line); found != nil {
-		return "prints " + shellQuoted(found[2]) + " " + shellQuoted(found[1])
-	}
-	return line
-}
-
-func shellQuoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
-
-// exampleCommands are the indented lines of the comment at the top of a file.
-func exampleCommands(text string) (script string, count int, err error) {
-	for line := range strings.Lines(text) {
-		comment, found := strings.CutPrefix(line, "#")
-		if !found {
-			break
-		}
-		if command, found := strings.CutPrefix(comment, "   "); found {
-			script += typedLine(strings.TrimSuffix(command, "\n"))
-			count++
-		}
-		script += "\n"
-	}
-	if count == 0 {
-		return "", 0, fmt.Errorf("1: the comment at the top names no command")
-	}
-	return script, count, nil
-}
-
-// notRun is the line before a block of commands that cannot run on the test's machine, or that
-// another test types.
-var notRun = regexp.MustCompile(`^<!-- (not run|typed by (\w+)): \S.* -->$`)
-
-// pageCommands are the blocks of a page that begin with ```sh: those that are typed by the test of
-// that name; "" is whichever types what has no mark.
-func pageCommands(text, by string) (script string, count int, err error) {
-	const outside, inside, skipped = 0, 1, 2
-	state, number, before := outside, 0, ""
-	for line := range strings.Lines(text) {
-		number++
-		line = strings.TrimSuffix(line, "\n")
-		switch {
-		case state == outside && line == "```sh":
-			who := ""
-			if strings.HasPrefix(before, "<!--") {
-				mark := notRun.FindStringSubmatch(before)
-				if mark == nil {
-					return "", 0, fmt.Errorf("%d: write <!-- not run: WHY --> before commands that cannot run in the test", number-1)
-				}
-				who = cmp.Or(mark[2], "nobody")
-			}
-			if state = skipped; who == by {
-				state = inside
-			}
-		case state != outside && line == "```":
-			state = outside
-		case state == inside:
-			script += typedLine(line)
-			count++
-		}
-		script += "\n"
-		before = line
-	}
-	return script, count, nil
-}
-
 // TestExamplesAreListed: every file of examples can be read, names commands, and has its row in the
 // folder's README.md.
 func TestExamplesAreListed(t *testing.T) {
@@ -223,29 +151,11 @@ func TestExamplesAreListed(t *testing.T) {
 		if _, err := config.LoadManifest(file); err != nil {
 			t.Error(err)
 		}
-		if _, _, err := exampleCommands(string(text)); err != nil {
+		if _, _, err := machinetest.ExampleCommands(string(text)); err != nil {
 			t.Errorf("%s:%v", file, err)
 		}
 		if name := filepath.Base(file); !strings.Contains(string(page), "]("+name+")") {
 			t.Errorf("examples/README.md has no row for %s", name)
 		}
-	}
-}
-
-func TestPageCommands(t *testing.T) {
-	const page = "# Page\n\n```sh\na b   # why\nc # → it's\n```\n<!-- not run: no network -->\n```sh\nd\n```\n```yaml\ne: f\n```\n"
-	script, count, err := pageCommands(page, "")
-	if want := "\n\n\na b   # why\nprints 'it'\\''s' 'c'\n" + strings.Repeat("\n", 8); script != want || count != 2 || err != nil {
-		t.Errorf("%q, %d, %v; want %q", script, count, err, want)
-	}
-	if _, _, err := pageCommands("<!-- slow -->\n```sh\na\n```\n", ""); err == nil || !strings.HasPrefix(err.Error(), "1: ") {
-		t.Errorf("a mark without a reason: %v", err)
-	}
-	script, count, err = exampleCommands("# A thing.\n#\n#   a\n# Then:\n#\n#   b\nname: x\n#   c\n")
-	if want := "\n\na\n\n\nb\n"; script != want || count != 2 || err != nil {
-		t.Errorf("%q, %d, %v; want %q", script, count, err, want)
-	}
-	if _, _, err := exampleCommands("name: x\n"); err == nil {
-		t.Error("an example without a command is taken")
 	}
 }

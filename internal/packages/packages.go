@@ -116,6 +116,7 @@ func all() []Need {
 		Need{Name: "stdlib.h", Why: "is needed to build the race detector", For: Tests, has: files("/usr/include/stdlib.h")}.names("libc6-dev", "glibc-devel", "glibc"),
 		Need{Name: "ssh", Why: "enters machines in tests", For: Tests}.names("openssh-client", "openssh-clients", "openssh"),
 		Need{Name: "sudo", Why: "runs the commands of the manual in tests", For: Tests}.names("sudo", "sudo", "sudo"),
+		Need{Name: "curl", Why: "requests the sites of the guides in tests", For: Tests}.names("curl", "curl", "curl"),
 		Need{Name: "zsh", Why: "is a login shell in tests", For: Tests}.names("zsh", "zsh", "zsh"),
 		Need{Name: "fish", Why: "is a login shell in tests", For: Tests}.names("fish", "fish", "fish"),
 		Need{Name: "ps", Why: "lists processes in tests", For: Tests}.names("procps", "procps-ng", "procps-ng"),

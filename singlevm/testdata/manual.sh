@@ -3,18 +3,7 @@
 unset BASH_ENV XDG_CONFIG_HOME
 set -eu -o pipefail
 
-# prints TEXT COMMAND: the command prints the text, at the latest after ten minutes.
-prints() {
-  local said="" end=$((SECONDS + 600))
-  until said=$(eval "$2" 2>&1); [[ $said == *"$1"* ]]; do
-    if [ "$SECONDS" -ge "$end" ]; then
-      printf '%s\nit does not print: %s\n' "$said" "$1"
-      return 1
-    fi
-    sleep 0.2
-  done
-  printf '%s\n' "$said"
-}
+. "${BASH_SOURCE[0]%/*}/../machinetest/testdata/prints.sh"
 
 # Everything that the page before left in the cluster goes.
 (

@@ -1,0 +1,127 @@
+# The reader of docs/guides, and the failures of the servers. Only TestMachineGuides may run this,
+# because it changes the machine.
+# shellcheck disable=SC1090,SC2034,SC2154 # the pages set and use variables
+set -eu -o pipefail
+: "${WORK:?}" "${NEW_COMPUTER:?}"
+. ../../singlevm/machinetest/testdata/prints.sh
+. testdata/servers.sh
+export HOME=$WORK/home
+mkdir "$HOME"
+cd "$HOME"
+
+# follow HEADING… runs the commands of those sections of $page.
+follow() {
+  local heading
+  for heading; do
+    printf '\n+ %s: %s (%s s)\n' "$page" "$heading" "$SECONDS"
+    . "$WORK/$page/$heading"
+    touch "$WORK/$page/$heading.followed"
+  done
+}
+
+# write_note TEXT adds to the application's data, and has_note TEXT waits until the site serves it.
+write_note() { ciao exec shop-notes-1 -- sh -c "echo $1 >>/www/notes/today"; }
+has_note() { prints "$1" 'curl -fsS https://shop.example.org/notes/today'; }
+
+# A scheduled backup would make the outcome depend on the time of day.
+postpone_backups() { ssh one "ciao update repository vault --schedule '0 0 29 2 *'"; }
+
+# put_data_on SERVER
+put_data_on() {
+  if [ "$(ssh one ciao show instance shop-notes-1 --admin --tenant acme -f '{{.node}}')" != "$(ssh one ciao show node "$1" -f '{{.id}}')" ]; then
+    ssh one ciao move shop-notes-1 --to "$1" --wait
+  fi
+}
+
+explain_failure() {
+  echo "$1 failed; the last warnings of the daemons:"
+  for log in "$WORK"/*/lib/ciao/daemons/log/*.log; do
+    grep -Hv 'level=INFO\|msg="etcd: ' "$log" | tail -n 5 || true
+  done
+}
+set -E
+trap '[ $BASH_SUBSHELL != 0 ] || explain_failure "${BASH_SOURCE[*]}: lines $LINENO ${BASH_LINENO[*]}"' ERR
+
+page='three-servers.md'
+new_server one two three
+follow '3. Create the cluster' '4. Enable HTTPS, and log in' '5. Deploy an application' '6. Back up' '7. Monitor it'
+postpone_backups
+
+page='dead-machine.md'
+# The machine with the data returns, and nothing is lost.
+put_data_on one
+write_note before-the-outage
+power_off one
+follow 'Find your case'
+power_on one
+follow 'Start it again' 'Check the result'
+has_note before-the-outage
+
+# It dies for good.
+power_off one
+follow 'Find your case' 'Restore its data'
+new_server one
+follow 'Replace it' 'Assign the roles' 'Check the result'
+
+# Two machines die.
+put_data_on three
+power_off one three
+prints quorum 'ssh two ciao list nodes'
+follow 'Recover the quorum' 'Settle the store'
+for dead in one three; do follow 'Restore its data'; done
+new_server one three
+for dead in one three; do follow 'Replace it'; done
+follow 'Assign the roles' 'Check the result'
+
+# All die.
+power_off one two three
+new_server one two three
+follow 'Restore the whole cluster'
+postpone_backups
+
+# The only controller dies, and another machine keeps data that is newer than the backup.
+ssh one ciao update ingress --node one --node two --node three
+follow 'Check the result'
+put_data_on two
+ssh one ciao backup --repository vault --wait
+write_note after-the-backup
+power_off one
+new_server one
+follow 'Rebuild the controller' 'Settle the store' 'Restore its data' 'Remove the old node' 'Assign the roles' 'Check the result'
+has_note after-the-backup
+
+page='patching.md'
+# The page names shop-web-1, and a failover may have renumbered the replicas.
+(cd shop && ciao compose down web && ciao compose up)
+follow 'Before you begin'
+write_note before-patching
+for node in one two three; do
+  follow '1. Empty the machine' '2. Patch and reboot it' '3. Return it to service'
+  other=one
+done
+follow Afterwards
+has_note before-patching
+
+page='ci.md'
+# job COMMIT runs in a new checkout, with the key and without the reader's login.
+job() (
+  cp -r "$HOME/hello" "$WORK/$1"
+  export CIAO_API_KEY=$key HOME=$WORK/$1 GITHUB_SHA=$1
+  cd "$HOME"
+  follow '4. Run it'
+)
+follow '1. Create a key' '2. Describe the application' '3. Write the deployment script'
+key=$(<"$HOME/ci.key")
+job first
+job second
+echo 'CMD ["false"]' >>Dockerfile
+job broken & # not in a condition, where the shell would ignore errors
+wait $! && code=0 || code=$?
+[ "$code" = 4 ]
+curl -fsS https://hello.example.org/version | grep second
+follow 'When a deployment fails' 'Replace the key'
+curl -fsS https://hello.example.org/version | grep second
+job revoked &
+wait $! && code=0 || code=$?
+[ "$code" = 5 ]
+power_off one two three
