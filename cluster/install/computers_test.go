@@ -33,6 +33,7 @@ ip addr add 10.77.0.254/24 dev lan
 ip link set lan up
 ip addr add 169.254.7.7/32 dev lo # a link-local service, as clouds have them
 echo 1 >/proc/sys/net/ipv4/ip_forward
+iptables -P FORWARD ACCEPT # Docker sets DROP if forwarding was off, which a new namespace inherits from the host
 ip netns add far
 ip link add tofar type veth peer name eth0 netns far
 ip addr add 203.0.113.1/24 dev tofar

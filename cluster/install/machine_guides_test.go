@@ -22,7 +22,6 @@ ip addr flush dev lan
 ip link add wan address 02:00:00:00:00:fe type bridge
 ip addr add 192.0.2.254/24 dev wan
 ip link set wan up
-iptables -P FORWARD ACCEPT
 echo nameserver 192.0.2.254 >/etc/resolv.conf
 `
 
