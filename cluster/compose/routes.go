@@ -52,9 +52,7 @@ func (s *service) routes(x routeKeys) {
 	}
 	if fields["host"] == nil && fields["routes"] == nil {
 		if routes, labels := s.traefikRoutes(); len(routes) > 0 {
-			for _, r := range routes {
-				x.Listed = append(x.Listed, r)
-			}
+			x.Listed = routes
 			keyOf = func(path string) key { return labelOf(labels, path) }
 		}
 	} else if x.Host != "" || len(x.Listed) > 0 {

@@ -37,6 +37,7 @@ func TestKeysInEveryForm(t *testing.T) {
 }
 
 func TestTokensAndPasswords(t *testing.T) {
+	//lint:ignore SA1007 the error is the input
 	_, unparsed := url.Parse("https://ann:pass/word@host")
 	for text, want := range map[string]string{
 		"no ciao1.9f3c.ABCDEFGHIJKLMNOP here": "no ciao1.9f3c.xxxxx here",
