@@ -16,6 +16,7 @@ import (
 	ccloudvm "github.com/ciaocloud/ciao/ccloudvm/cli"
 	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/singlevm"
 )
@@ -101,6 +102,7 @@ func TestCommands(t *testing.T) {
 // TestCompletions reads what was offered for arguments and for values of flags, without a cluster:
 // `ciao … --state: active failed :4` is about each command with that flag.
 func TestCompletions(t *testing.T) {
+	require.Slow(t)
 	for line := range lines(t, "completions") {
 		place, offered, _ := strings.Cut(line, ": ")
 		words := strings.Fields(place)

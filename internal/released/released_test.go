@@ -1,5 +1,7 @@
 package released
 
+//test:tier push
+
 import (
 	"iter"
 	"os"

@@ -73,6 +73,7 @@ func TestMissingRepositoryIsNotCreatedAgain(t *testing.T) {
 // Despite failures, deletions and leader changes, the backups that a kept archive needs are kept,
 // and all others are deleted.
 func TestRetentionKeepsWhatArchivesNeed(t *testing.T) {
+	require.Slow(t)
 	for seed := range uint64(3) {
 		inWorld(t, func(w *world) {
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/cluster/simulation/edgesim"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func run(t *testing.T, c edgesim.Config) edgesim.Report {
@@ -26,6 +27,7 @@ func run(t *testing.T, c edgesim.Config) edgesim.Report {
 
 // Requests need only CPUs here: with memory, chance decides too much in an edge of this size.
 func TestBusyEdgePlacesAtOnce(t *testing.T) {
+	require.Slow(t)
 	r := run(t, edgesim.Config{Members: 1 << 13, Use: 0.8, Churn: 0.1, WarmUp: 6 * time.Minute, Duration: 3 * time.Minute, Seed: 1})
 	if math.Abs(r.CPUUsePercent-80) > 0.1 || r.AtOncePercent < 97 || r.Messages > 4 {
 		t.Errorf("%.1f %% placed at once with %.1f messages at %.1f %% use; want at least 97 %% with at most 4 at 80 %%",

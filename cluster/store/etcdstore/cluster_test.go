@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
 	"github.com/ciaocloud/ciao/cluster/store/etcdtest"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -60,6 +61,7 @@ func open(t *testing.T, c etcdstore.Config) *store.DB {
 // TestMemberKilled kills the leader of three members while two stores write: nothing that was
 // acknowledged is lost, both go on, and each sees what the other wrote.
 func TestMemberKilled(t *testing.T) {
+	require.Slow(t)
 	etcd := etcdtest.New(t)
 	stores := []*store.DB{open(t, config(t, etcd)), open(t, config(t, etcd))}
 	const before, after = 100, 100
