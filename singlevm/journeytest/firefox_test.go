@@ -15,6 +15,7 @@ import (
 
 // The journey relies on the harness to report faults, and to send a user's input.
 func TestFirefoxReportsFaults(t *testing.T) {
+	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
