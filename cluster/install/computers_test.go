@@ -65,7 +65,10 @@ func computers(t testing.TB, count int) (all []computer) {
 	shell(t, world)
 	for n := 1; n <= count; n++ {
 		shell(t, newComputer, fmt.Sprint(n))
-		root := filepath.Join(t.TempDir(), "m")
+		// The test machine removes it. t.TempDir would do that while instances still write to it.
+		dir, err := os.MkdirTemp("", "computer")
+		require.NoError(t, err)
+		root := filepath.Join(dir, "m")
 		all = append(all, computer{install.Machine{Root: root}, t, fmt.Sprintf("node-%d", n), fmt.Sprintf("10.77.0.%d", n), ""})
 	}
 	return all
