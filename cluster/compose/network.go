@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -92,6 +93,9 @@ func (t *translator) judgeNetworks() {
 	}
 	for _, name := range sorted(t.Networks) {
 		network, k := t.Networks[name], key{"networks", name}
+		if slices.ContainsFunc(sorted(network.DriverOpts), func(option string) bool { return option != hostBinding }) && t.used[k.id()] {
+			t.note(k.at("driver_opts"), "networks.driver_opts", noEffect)
+		}
 		switch {
 		case !t.used[k.id()]:
 		case !slices.Contains([]string{"", "bridge", "overlay", "default"}, network.Driver):
@@ -149,17 +153,36 @@ func continues(a, b cluster.PortSpec) bool {
 	return a.Published != 0 && a.Protocol == b.Protocol && b.Port == a.Port+a.Count() && b.Published == a.Published+a.Count()
 }
 
+const hostBinding = "com.docker.network.bridge.host_binding_ipv4"
+
+// defaultHostIP returns the address of ports that name none. Docker takes it from the network that
+// has the service's default route.
+func (s *service) defaultHostIP() (address string) {
+	best := math.MinInt
+	for _, name := range sorted(s.Networks) {
+		priority := cmp.Or(s.Networks[name], &types.ServiceNetworkConfig{}).GatewayPriority
+		if network := s.t.Networks[name]; !network.Internal && priority > best {
+			best, address = priority, ""
+			if value, set := network.DriverOpts[hostBinding]; set {
+				address = cmp.Or(value, emptyAddress)
+			}
+		}
+	}
+	return address
+}
+
 // port translates one port, unless it must not be published.
 func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool) {
 	// If one container port is mapped to a range, Docker takes the first free number.
 	first, _, _ := strings.Cut(p.Published, "-")
 	published, err := strconv.Atoi(cmp.Or(first, "0"))
+	p.HostIP = cmp.Or(p.HostIP, s.defaultHostIP())
 	host, badHost := netip.ParseAddr(cmp.Or(strings.Trim(p.HostIP, "[]"), "0.0.0.0"))
 	switch host = host.Unmap(); {
 	case err != nil:
 		s.t.refuse(k, "%.40q is not a port; use a number from 1 to 65535", p.Published)
 	case p.HostIP == emptyAddress:
-		s.t.refuse(k, "the address before the port is empty; set it to 127.0.0.1 to keep the port private, or to 0.0.0.0 to publish it to everybody")
+		s.t.refuse(k, "the address to publish the port on is empty; set it to 127.0.0.1 to keep the port private, or to 0.0.0.0 to publish it to everybody")
 	case badHost != nil:
 		s.t.refuse(k, "%.60q is not an IP address; correct or remove host_ip", p.HostIP)
 	case host.IsLoopback():
@@ -167,6 +190,9 @@ func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool
 	default:
 		if !host.IsUnspecified() {
 			s.t.note(k, p.HostIP, "ports are published at the address of the tenant's CNCI instead, for everybody who can reach that address")
+		}
+		if s.t.isolated(s.Name) {
+			s.t.note(k, s.Name, "unlike in Docker, ports are published to everybody even on internal networks; remove them to keep the service private")
 		}
 		s.noteBypass(p, k)
 		protocol := cluster.Protocol(strings.ToLower(cmp.Or(p.Protocol, "tcp")))

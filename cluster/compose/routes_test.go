@@ -255,10 +255,44 @@ func TestLabelsWithSecrets(t *testing.T) {
 	}
 }
 
+func TestLabelWithoutEqualsSignHidesItsValue(t *testing.T) {
+	for _, label := range []string{"traefik.frontend.auth.basic u:hunter2", "traefik.http.middlewares.m.basicauth.users:u:hunter2"} {
+		p := load(t, labelled(false, "R.a.rule=Host('a.org')\n"+label).write(t))
+		if got := fmt.Sprint(p.Notes, p.Warnings); !strings.Contains(got, "…") || strings.Contains(got, "hunter2") {
+			t.Errorf("%s: got %s, want the label without its value", label, got)
+		}
+	}
+}
+
+func TestNetworksThatKeepPortsPrivateInDocker(t *testing.T) {
+	const networks = `
+networks:
+  inner: {internal: true}
+  local: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}
+  open: {driver_opts: {com.docker.network.driver.mtu: 1400}}`
+	for _, test := range []struct {
+		networks, port string
+		published      int
+		note           string
+	}{
+		{"[local]", "80:80", 0, "not published"},
+		{"[inner, local, open]", "80:80", 0, "not published"},
+		{"{local: {}, open: {gw_priority: 1}}", "80:80", 1, "networks.driver_opts"},
+		{"[local]", "0.0.0.0:80:80", 1, ""},
+		{"[inner]", "80:80", 1, "even on internal networks"},
+	} {
+		service := fmt.Sprintf("services: {web: {image: x, networks: %s, ports: [%q]}}", test.networks, test.port)
+		p := load(t, files{"compose.yaml": service + networks}.write(t))
+		if ports := p.Files.Workloads[0].Spec.Ports; len(ports) != test.published || !strings.Contains(fmt.Sprint(p.Notes), test.note) {
+			t.Errorf("%+v: got the ports %v and the notes %v", test, ports, p.Notes)
+		}
+	}
+}
+
 func TestEmptyAddressOfAPort(t *testing.T) {
 	for _, port := range []string{"${A:-}:8080:80", "[${A:-}]:8080:80", "${A:-}::80/udp"} {
 		f := webWith("ports: ['" + port + "']")
-		wantLines(t, refusalOf(t, f.write(t)), "compose.yaml:4: …the address before the port is empty")
+		wantLines(t, refusalOf(t, f.write(t)), "compose.yaml:4: …the address to publish the port on is empty")
 		f["compose.override.yaml"] = "services: {web: {ports: !override ['8080:80']}}"
 		load(t, f.write(t))
 	}

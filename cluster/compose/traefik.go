@@ -28,6 +28,9 @@ func traefikLabelsOf(s types.ServiceConfig) traefikLabels {
 	all := traefikLabels{}
 	add := func(labels types.Labels, k key) {
 		for name, value := range labels {
+			if typo := strings.IndexAny(name, ": "); typo >= 0 && value == "" {
+				name = name[:typo+1] + "…" // the rest was meant as the value, which may be secret
+			}
 			if rest, found := strings.CutPrefix(strings.ToLower(name), "traefik."); found {
 				all[rest] = label{strings.TrimSpace(value), k.at(name)}
 			}
