@@ -2,8 +2,10 @@ package cli_test
 
 import (
 	"errors"
+	"net/http"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -47,6 +49,27 @@ func TestUpdateIngress(t *testing.T) {
 	settings("true ops@example.org [10.0.0.2/32]")
 	works(t, "update", "ingress", "--disable", "--address", "")
 	settings("false ops@example.org [10.0.0.2/32]")
+}
+
+func TestUpdateIngressLosesItsControllerWhileItWaits(t *testing.T) {
+	require.Slow(t)
+	parallel(t)
+	a := apiservertest.NewStill(t)
+	become(t, a)
+	reportIngress(a, "first", "")
+	a.Change(func(tx store.Tx) error { return state.IngressNodes.Delete(tx, "first") })
+	var watching atomic.Bool
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if watching.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		watching.Store(strings.HasSuffix(r.URL.Path, "/watch"))
+		next.ServeHTTP(w, r)
+	})
+	if s := ciao(t, "update", "ingress", "--node", "first"); !strings.Contains(s.err, "not all nodes have answered yet") {
+		t.Errorf("got %+v, want the advice to check the nodes", s)
+	}
 }
 
 func TestRoutesAndDomains(t *testing.T) {

@@ -22,15 +22,18 @@ func EnableIngress(ctx context.Context, c *client.Client, update api.UpdateIngre
 	if err != nil {
 		return after, err
 	}
-	if _, err := c.UpdateIngress(ctx, update); err != nil {
+	if after, err = c.UpdateIngress(ctx, update); err != nil {
 		return after, err
 	}
 	connecting := func(n api.IngressNode) bool { return n.State != cluster.RouteServing && n.Reason == "" }
 	waiting, cancel := context.WithTimeout(ctx, ingressPatience)
 	defer cancel()
 	// A tenant's watch lacks the nodes' reports, even if an operator opens it.
-	err = c.ForTenant("").OnChange(waiting, []string{"ingress"}, func() (done bool, err error) {
-		after, err = c.Ingress(ctx)
+	err = c.ForTenant("").OnChange(waiting, []string{"ingress"}, func() (bool, error) {
+		now, err := c.Ingress(ctx)
+		if err == nil {
+			after = now
+		}
 		return err == nil && !slices.ContainsFunc(after.Nodes, connecting), err
 	})
 	if errors.Is(err, context.DeadlineExceeded) && after.Enabled {
