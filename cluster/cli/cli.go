@@ -31,7 +31,7 @@ import (
 func Main(ctx context.Context, version string, local host.Commands, args []string, streams terminal.Streams) int {
 	s := &session{host: local}
 	app := s.app(version)
-	err := withoutSurplusSecret(terminal.Execute(ctx, app, args, streams, s.hints()))
+	err := terminal.Execute(ctx, app, args, streams, s.hints())
 	terminal.Report(streams.Err, app.Name, err)
 	return terminal.ExitCode(err, exitCode)
 }

@@ -27,6 +27,8 @@ func TestMisplacedPasswordsAreNotPrinted(t *testing.T) {
 		{"create instance busybox --env-file KEY=%", 3, "env file 1: cannot open"},
 		{"compose --env-file KEY=% config", 2, "--env-file: cannot open"},
 		{"create secret db %", 2, "too many arguments"},
+		{"create secret db=% --stdin", 2, "NAME cannot contain ="},
+		{"update secret db=%", 2, "NAME cannot contain ="},
 		{"update secret db %", 2, "too many arguments"},
 		{"create login registry.example --user ann --password-stdin %", 2, "too many arguments"},
 		{"create user ann %", 2, "too many arguments"},

@@ -31,6 +31,7 @@ func (s *session) hints() terminal.Hints {
 		"instance", "service", "workload", "volume", "snapshot", "node", "user", "from", "part", "to",
 		"label", "state", "status", "filter", "search", "severity", "result",
 	}
+	hints.Confidential = []string{"secret", "login", "repository", "user", "api-key", "init", "join"}
 	return hints
 }
 

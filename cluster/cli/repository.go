@@ -14,8 +14,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
+
+// generatedPassword matches the results of client.GeneratePassword.
+var generatedPassword = lazyregexp.New(`^\s*[A-Z2-7]{52}\s*$`)
 
 var repositories = noun[api.Repository]{
 	Noun:        nouns.Repositories,

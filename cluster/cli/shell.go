@@ -87,7 +87,7 @@ func (sh *shell) run(ctx context.Context, command cmdline.Command, in io.Reader)
 		streams.In = strings.NewReader(command.Input)
 	}
 	app, hints := sh.app()
-	err := withoutSurplusSecret(terminal.Execute(ctx, app, withoutProgram(command.Words), streams, hints))
+	err := terminal.Execute(ctx, app, withoutProgram(command.Words), streams, hints)
 	sh.connections.CloseAfter(err)
 	return err
 }

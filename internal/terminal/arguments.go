@@ -98,13 +98,18 @@ func (l *line) count(words []string, wanted []argument) error {
 		}
 		several = several || a.several
 	}
-	switch {
+	switch confidential := slices.Contains(l.program.hints.Confidential, l.command().Name); {
+	case confidential && len(words) > 0 && len(wanted) > 0 && wanted[0].name == "NAME" && strings.Contains(words[0], "="):
+		return Usage("NAME cannot contain =, and values are not arguments; see --help for the flags, and use: %s", l.usage())
 	case len(words) == len(required)-1:
 		return Usage("%s is missing; use: %s", required[len(words)], l.usage())
 	case len(words) < len(required):
 		last := len(required) - 1
 		return Usage("%s and %s are missing; use: %s", strings.Join(required[len(words):last], ", "), required[last], l.usage())
 	case len(words) > len(wanted) && !several:
+		if confidential {
+			return Usage("too many arguments (not shown, because they may be secret); see --help for the flags, and use: %s", l.usage())
+		}
 		return Usage("%q is one argument too many; use: %s", words[len(wanted)], l.usage())
 	}
 	return nil
