@@ -23,7 +23,7 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 	case n.State == cluster.NodeMissing && n.Evacuated && n.Instances == 0:
 		return nil
 	case n.State == cluster.NodeMissing:
-		c := about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), n.Reason, "Bring it back, or mark it as lost")
+		c := about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), n.Reason, "Bring it back, or evacuate it with --lost --restore")
 		c.Since = n.Seen
 		return c
 	case n.Impaired:

@@ -181,7 +181,7 @@ func (w worker) install(ctx context.Context, m cluster.Move) error {
 	err := w.insist(ctx, m, m.To, step, func(err error) error {
 		reason := "the target has yet to install its copy: " + err.Error()
 		if view := w.Store.Latest(); !connected(view, m.To) {
-			reason += "; if it will not return, `ciao evacuate --lost " + nodeName(view, m.To) + "` gives the data back to the source"
+			reason += "; if it will not return, `ciao evacuate --lost --restore " + nodeName(view, m.To) + "` gives the data back to the source"
 		}
 		if !task.IsInterrupted(err) {
 			refusals++

@@ -28,7 +28,7 @@ func Obstacle(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance)
 	case state.Restored(r):
 		return "the restored store is not settled"
 	case i.Arriving != "": // its source is sealed, and could neither take it back nor be released
-		return "it was moving to that node; if the node will not return, `ciao evacuate --lost` gives it back to its source"
+		return "it was moving to that node; if the node will not return, `ciao evacuate --lost --restore` gives it back to its source"
 	case !state.NodeHas(r, i.Node, cluster.FeatureAnyNode):
 		return "the version of its node is too old to be fenced safely"
 	}

@@ -110,7 +110,7 @@ func (m *member) worth() int {
 func (m *member) trouble() string {
 	switch {
 	case m.leaving() && m.away:
-		return "may still run on a node that is not connected; if that node is gone for good, an operator can run `ciao evacuate --lost`"
+		return "may still run on a node that is not connected; if that node is gone for good, an operator can run `ciao evacuate --lost --restore`"
 	case m.leaving():
 		return "is being deleted"
 	case m.Member.Restarting:

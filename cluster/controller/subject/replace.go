@@ -222,7 +222,7 @@ func (p *replacement) stop(id string) error {
 	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil
 	case i.State == cluster.Missing:
-		return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost`", i.Name)
+		return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost --restore`", i.Name)
 	case i.State == cluster.Failed && (i.Job != "" || state.Crowded(p.tx, i, i.Node) || HasLostVolume(p.tx, id)):
 		return nil
 	case i.Job != "":
