@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -102,6 +103,14 @@ func (s *session) restore() *cli.Command {
 	command := s.uncordon()
 	command.Name, command.UsageText = "restore", "  ciao restore node-1"
 	command.Usage = "The former name of `ciao uncordon`; it restores no data (operator)"
+	uncordon := command.Action
+	command.Action = func(run *cli.Context) error {
+		err := uncordon(run)
+		if errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrPermission) {
+			return also(err, errors.New("this command returns nodes to service; to restore data, use `ciao rollback volume` or `ciao rollback instance`"))
+		}
+		return err
+	}
 	return command
 }
 

@@ -18,6 +18,9 @@ func TestEvacuateWaitsForTheNodeState(t *testing.T) {
 	if got := works(t, "evacuate", node, "--discard-data", "-f", "{{.discard_data}}"); got != "true\n" {
 		t.Errorf("discard_data is %s", got)
 	}
+	if s := ciao(t, "restore", "volume", "db"); s.code != 3 || !strings.Contains(s.err, "ciao rollback volume") {
+		t.Errorf("got %+v, want the command that restores data", s)
+	}
 	for _, verb := range []string{"uncordon", "restore", "uncordon"} {
 		if state := works(t, "evacuate", node, "-f", "{{.state}} {{.evacuated}}"); state != "maintenance true\n" {
 			t.Errorf("an evacuated node is %s", state)
