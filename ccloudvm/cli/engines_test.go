@@ -24,7 +24,7 @@ func TestDevelopmentVMEngines(t *testing.T) {
 	if err := os.WriteFile(file, []byte(both), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p.must("create", file, "--image", "build")
+	p.must("create", file, "--image", "build", "--hostip", "127.211.3.1") // parallel tests would choose the same address
 	const container = `set -e
 tar -ch /bin/echo /lib64/ld-linux-x86-64.so.2 /lib/x86_64-linux-gnu/libc.so.6 2> /dev/null | $0 import - local/echo > /dev/null
 $0 run --rm local/echo /bin/echo hello`

@@ -25,7 +25,8 @@ import (
 type test struct {
 	name, kind string
 	tier       require.Tier
-	slots      int // 0 for the default of its kind
+	slots      int  // 0 for the default of its kind
+	serial     bool // a guest test that does not call t.Parallel
 }
 
 // A pkg is the output of go list for a package, with what its test files declare.
@@ -95,7 +96,7 @@ func (p *pkg) parse() error {
 		if reached["require.RanOnOwnMachine"] || reached["require.Machine"] {
 			t.kind = kindMachine
 		} else if reached["require.Guest"] || reached["vmtest.Boot"] {
-			t.kind = kindGuest
+			t.kind, t.serial = kindGuest, !reached["t.Parallel"]
 		}
 	}
 	return nil

@@ -144,3 +144,18 @@ func TestScheduleKeepsToSlotsAndTime(t *testing.T) {
 		}
 	})
 }
+
+func TestGuestsOfAPackageOverlapOnlyIfParallel(t *testing.T) {
+	p, err := parsed(t, `
+		func TestA() { require.Guest(t) }
+		func TestB() { require.Guest(t); t.Parallel() }
+		func TestC() { require.Guest(t); t.Parallel() }`)
+	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		started := time.Now()
+		schedule(t.Context(), new(options).batch(p.units(require.TierSlow)), 9, 0, func(context.Context, job) { <-time.After(time.Minute) })
+		if took := time.Since(started); took != 2*time.Minute {
+			t.Errorf("they took %v, want a minute for TestA and one for the others", took)
+		}
+	})
+}

@@ -28,6 +28,7 @@ type unit struct {
 	tests            []string
 	slots            int
 	batched          bool // it shares one go test command with other packages
+	serial           bool // it must not run beside another guest test of its package
 	partial          bool // -run has left some of its tests out
 	last             record
 }
@@ -38,7 +39,7 @@ func (p *pkg) units(tier require.Tier) (units []*unit) {
 		name := strings.TrimPrefix(p.ImportPath, p.Module.Path+"/") + suffix
 		i := slices.IndexFunc(units, func(u *unit) bool { return u.name == name })
 		if i < 0 {
-			i, units = len(units), append(units, &unit{name: name, kind: kind, path: p.ImportPath, slots: slots, batched: batched})
+			i, units = len(units), append(units, &unit{name: name, kind: kind, path: p.ImportPath, slots: slots, batched: batched, serial: t.serial})
 		}
 		units[i].tests = append(units[i].tests, t.name)
 	}
@@ -116,19 +117,29 @@ func (o *options) batch(units []*unit) (jobs []job) {
 	return jobs
 }
 
+// excludes reports whether two units must not run at once. Guest tests share the host's addresses,
+// so they keep the order that go test would give them.
+func (u *unit) excludes(other *unit) bool {
+	return u.path == other.path && u.kind == other.kind && (u.serial || other.serial)
+}
+
 // schedule starts the first job that fits into the free slots, until none is left or the limit, if
 // any, has passed. It returns when all started jobs have ended.
 func schedule(ctx context.Context, jobs []job, slots int, limit time.Duration, run func(context.Context, job)) {
 	started, used, ended := time.Now(), 0, make(chan job)
+	var running []*unit
 	for {
-		i := slices.IndexFunc(jobs, func(j job) bool { return used == 0 || used+j[0].slots <= slots })
+		i := slices.IndexFunc(jobs, func(j job) bool {
+			return used == 0 || used+j[0].slots <= slots && !slices.ContainsFunc(running, j[0].excludes)
+		})
 		switch {
 		case i >= 0 && ctx.Err() == nil && (limit == 0 || time.Since(started) < limit):
 			j := jobs[i]
-			jobs, used = slices.Delete(jobs, i, i+1), used+j[0].slots
+			jobs, running, used = slices.Delete(jobs, i, i+1), append(running, j[0]), used+j[0].slots
 			go func() { run(ctx, j); ended <- j }()
 		case used > 0:
-			used -= (<-ended)[0].slots
+			done := (<-ended)[0]
+			running, used = slices.DeleteFunc(running, func(u *unit) bool { return u == done }), used-done.slots
 		default:
 			return
 		}
