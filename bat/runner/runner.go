@@ -13,6 +13,7 @@ package runner
 import (
 	"context"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -113,13 +114,18 @@ func (r *running) begin(ctx context.Context, e entry) bool {
 }
 
 // Run runs the tests whose SUITE/NAME matches a pattern, for a program with its own output. It
-// calls ended for each, never concurrently. All run at once, except those that must run alone.
+// calls ended for each, never concurrently. All run at once, except those that must run alone. With
+// one CPU they run in turn, because they would only use up each other's deadlines.
 func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern string, ended func(bat.Outcome)) error {
 	tests, err := choice{pattern: pattern}.from(suites)
 	if err != nil {
 		return err
 	}
-	run(ctx, judged, tests, options{limit: bat.DefaultTimeout, scale: judged.TimeScale, parallel: len(tests) + 1}, callback(ended))
+	parallel := len(tests) + 1
+	if runtime.NumCPU() == 1 {
+		parallel = 1
+	}
+	run(ctx, judged, tests, options{limit: bat.DefaultTimeout, scale: judged.TimeScale, parallel: parallel}, callback(ended))
 	return nil
 }
 
