@@ -24,7 +24,7 @@ func TestDevelopmentVMEngines(t *testing.T) {
 	if err := os.WriteFile(file, []byte(both), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p.must("create", file, "--image", "build", "--hostip", "127.211.3.1") // parallel tests would choose the same address
+	p.must("create", file, "--image", "build")
 	const container = `set -e
 tar -ch /bin/echo /lib64/ld-linux-x86-64.so.2 /lib/x86_64-linux-gnu/libc.so.6 2> /dev/null | $0 import - local/echo > /dev/null
 $0 run --rm local/echo /bin/echo hello`
@@ -47,7 +47,7 @@ func TestDevelopmentVMGo(t *testing.T) {
 	require.NoError(t, err)
 	file := filepath.Join(p.dir, "go.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(string(workload), "inherits: ciao", "inherits: debian-12", 1)), 0o644))
-	p.must("create", file, "--image", "build")
+	p.must("create", file, "--image", "build", "--hostip", "127.211.3.1") // parallel tests would choose the same address
 	const script = `echo 'package p' > p.go; go build p.go; go list fmt; go env CGO_ENABLED
 echo 'int main() { return 0; }' | gcc -x c -; ./a.out`
 	if out := p.must("run", "--", "sh", "-ec", script); out != "fmt\n1\n" {
