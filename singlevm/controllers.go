@@ -153,7 +153,7 @@ func (s *Setup) promote(ctx context.Context) error {
 		return err
 	}
 	var failure error
-	err = until(ctx, s.scaled(100*time.Millisecond), func() error {
+	err = until(ctx, s.scaled(250*time.Millisecond), func() error {
 		all, err := operator.Controllers(ctx)
 		for _, c := range all {
 			switch {

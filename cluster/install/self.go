@@ -169,7 +169,7 @@ func (m Member) poll(ctx context.Context, method, query string, limit time.Durat
 func (c *connection) poll(ctx context.Context, method, query string, limit time.Duration, judge judge) (problem error) {
 	ctx, cancel := context.WithTimeout(ctx, c.scaled(limit))
 	defer cancel()
-	for {
+	for began := time.Now(); ; {
 		var node api.Self
 		gone, err := c.call(ctx, method, api.SelfPath+query, nil, &node)
 		done, err := judge(node, gone, err)
@@ -179,10 +179,11 @@ func (c *connection) poll(ctx context.Context, method, query string, limit time.
 		if done {
 			return problem
 		}
+		// The pauses grow, so that a controller that starts slowly is not kept busy.
 		select {
 		case <-ctx.Done():
 			return problem
-		case <-time.After(c.scaled(20 * time.Millisecond)):
+		case <-time.After(min(max(c.scaled(20*time.Millisecond), time.Since(began)/20), c.scaled(time.Second))):
 		}
 	}
 }
