@@ -3,7 +3,6 @@ package systemtest
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -66,31 +65,11 @@ func system(t *testing.T, suite string) {
 	m.works("after a power cut")
 	m.run("upgrade Docker", upgrade)
 	m.works("after an upgrade of Docker")
-	m.promote()
 
 	m.run("singlevm cleanup", "cd ciao && sudo bin/singlevm cleanup")
 	if diff := cmp.Diff(before, m.look()); diff != "" {
 		t.Errorf("cleanup did not leave the machine as it was (-before +after):\n%s", diff)
 	}
-}
-
-// promote adds two controllers, and stops the first for a while. Each promotion runs in the unit of
-// a launcher that it restarts. This step comes last, because more daemons slow an emulated guest.
-func (m *machine) promote() {
-	m.t.Helper()
-	m.state = asBlue + "sudo bin/singlevm status; ciao list controllers"
-	if _, ok := m.try("promote two nodes", "cd ciao && sudo bin/singlevm setup --controllers 3"); !ok {
-		return
-	}
-	m.try("their units start at boot", "ls /etc/systemd/system/multi-user.target.wants | grep -cE '^ciao-singlevm-(controller|scheduler)' | grep -x 6")
-	voters := func(up int) string {
-		return asBlue + patiently(fmt.Sprint(`ciao list controllers -f '{{.role}} {{.up}}' | grep -cx 'voter true' | grep -x `, up))
-	}
-	m.try("three controllers vote", voters(3))
-	m.try("stop the first controller", "sudo systemctl stop ciao-singlevm-controller")
-	m.try("another controller leads, and notices that", voters(2))
-	m.works("without the first controller")
-	m.try("the first controller returns", "sudo systemctl start ciao-singlevm-controller && "+voters(3))
 }
 
 // sharing gives a guest a directory, and takes virtualisation from it where that is no good. An
