@@ -173,19 +173,15 @@ func (r *Reconciler) unfold(ctx context.Context) error {
 	in, patience := &r.intake, r.timing.Answer/5
 	room := in.room(time.Now().Add(-r.behind - patience))
 	yields := in.yields(time.Now())
-	id, whole := "", false
 	for range maxUnfolds {
 		if yields {
 			room = min(room, 0)
 		}
-		if !whole || in.batches[id].left == 0 {
-			if id = in.next(room); id == "" {
-				break
-			}
-			// Each turn updates all nodes of the subnet, so a batch that fits the window takes one.
-			whole = in.batches[id].left <= window
-			yields = in.recordTurn(id, time.Now().Add(patience/4)) || yields
+		id := in.next(room)
+		if id == "" {
+			break
 		}
+		yields = in.recordTurn(id, time.Now().Add(patience/4)) || yields
 		created, err := r.unfoldStep(ctx, id)
 		if err != nil {
 			return r.pause(ctx, "unfold a batch", err)
