@@ -132,7 +132,7 @@ func scheduler(t *testing.T) (file string, agent *ssntp.Client) {
 		tick := time.NewTicker(10 * time.Millisecond)
 		defer tick.Stop()
 		for ctx.Err() == nil {
-			if err := agent.Send(ctx, ssntp.Frame{Operand: ssntp.Ready, Payload: []byte("room")}); err != nil && ctx.Err() == nil {
+			if err := agent.Send(ctx, ssntp.Frame{Operand: ssntp.Ready, Payload: []byte("room")}); err != nil && t.Context().Err() == nil {
 				t.Errorf("send: %v", err)
 				return
 			}
