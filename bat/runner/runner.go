@@ -115,7 +115,7 @@ func (r *running) begin(ctx context.Context, e entry) bool {
 
 // Run runs the tests whose SUITE/NAME matches a pattern, for a program with its own output. It
 // calls ended for each, never concurrently. All run at once, except those that must run alone. With
-// one CPU they run in turn, because they would only use up each other's deadlines.
+// one CPU they run one at a time, because together they could time out.
 func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern string, ended func(bat.Outcome)) error {
 	tests, err := choice{pattern: pattern}.from(suites)
 	if err != nil {

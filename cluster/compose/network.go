@@ -192,7 +192,7 @@ func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool
 			s.t.note(k, p.HostIP, "ports are published at the address of the tenant's CNCI instead, for everybody who can reach that address")
 		}
 		if s.t.isolated(s.Name) {
-			s.t.note(k, s.Name, "unlike in Docker, ports are published to everybody even on internal networks; remove them to keep the service private")
+			s.t.note(k, s.Name, "unlike in Docker, ports are published to everybody even on internal networks; remove the ports to keep the service private")
 		}
 		s.noteBypass(p, k)
 		protocol := cluster.Protocol(strings.ToLower(cmp.Or(p.Protocol, "tcp")))

@@ -22,8 +22,8 @@ type Hints struct {
 	// Selectors are the long names of the flags that select what a command acts on. All commands
 	// refuse an empty value for them, which would select everything or a default.
 	Selectors []string
-	// Confidential are the names of the commands that handle secrets, without the commands above
-	// them. Their surplus arguments, and a NAME=VALUE in place of a NAME, are not echoed.
+	// Confidential lists the commands that handle secrets by their last word, such as "secret".
+	// Their errors never print an extra argument, or a NAME=VALUE given instead of a NAME.
 	Confidential []string
 	// Verbatim reports whether all that follows a command's first arguments is an argument too,
 	// even if it looks like a flag. command includes the program's name.

@@ -118,7 +118,7 @@ func (o *options) batch(units []*unit) (jobs []job) {
 }
 
 // excludes reports whether two units must not run at once. Guest tests share the host's addresses,
-// so they keep the order that go test would give them.
+// so two of one package overlap only if both call t.Parallel.
 func (u *unit) excludes(other *unit) bool {
 	return u.path == other.path && u.kind == other.kind && (u.serial || other.serial)
 }
