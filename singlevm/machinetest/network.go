@@ -150,4 +150,5 @@ func sysctls(context.Context) ([]string, error) {
 var passing = map[string]bool{
 	"nf_conntrack_count": true, "nf_conntrack_buckets": true, "stable_secret": true, "tcp_available_congestion_control": true,
 	"tcp_fastopen_key": true, "flush": true, "dev_weight": true,
+	"tcp_mem": true, "udp_mem": true, // each boot derives them from its free pages
 }
