@@ -122,8 +122,10 @@ func TestOnlyItsNodeJoinsAStream(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.create(1, "one")
 		w.untilState(cluster.Active, 1)
+		checked := make(chan struct{})
 		w.fake.with(func() {
 			w.fake.onStream = func(node string, o payload.OpenStream) {
+				defer close(checked)
 				idle := func(context.Context, stream.Ends) (int, error) { return 0, nil }
 				w.refused("another node", w.join(other(node), o.Stream, o.Secret, idle), cluster.ErrNotFound, o.Stream)
 				w.refused("another secret", w.join(node, o.Stream, o.Secret+"x", idle), cluster.ErrNotFound, o.Stream)
@@ -141,6 +143,7 @@ func TestOnlyItsNodeJoinsAStream(t *testing.T) {
 		if _, err := stream.Attend(w.ctx, conn, stream.Terminal{}); err != nil {
 			t.Error(err)
 		}
+		<-checked
 	})
 }
 
