@@ -74,7 +74,7 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 		case lost && n.State != cluster.NodeMissing:
 			return event, fmt.Errorf("%w: it is connected; evacuate it without --lost, so that its instances are stopped there first", cluster.ErrConflict)
 		case !lost && n.State == cluster.NodeMissing:
-			return event, fmt.Errorf("%w: it is not connected, so its instances cannot be stopped; if it will not return, evacuate it with --lost --restore, which also restores its backups", cluster.ErrConflict)
+			return event, fmt.Errorf("%w: it is not connected, so its instances cannot be stopped; %s", cluster.ErrConflict, lostNodeAdvice(ref))
 		case how.WithData && !slices.Contains(n.Features, cluster.FeatureMoves):
 			return event, errCannotMove
 		case !lost:
@@ -160,14 +160,14 @@ func (c *Controller) DeleteNode(ctx context.Context, ref string, match ...Tag) e
 		case n.State != cluster.NodeMissing:
 			return fmt.Errorf("node %q: %w: it is connected; evacuate it and stop its launcher first", ref, cluster.ErrConflict)
 		case occupied(tx, n.ID):
-			return fmt.Errorf("node %q: %w: instances or CNCIs are recorded on it; `ciao evacuate --lost --restore %s` removes them from it", ref, cluster.ErrConflict, ref)
+			return fmt.Errorf("node %q: %w: instances or CNCIs are recorded on it; %s", ref, cluster.ErrConflict, lostNodeAdvice(ref))
 		}
 		if err := cluster.WouldLose(state.LocalVolumes(tx, n.ID)); err != nil {
-			return fmt.Errorf("node %q: %w; `ciao evacuate --lost --restore %s` marks it as lost", ref, err, ref)
+			return fmt.Errorf("node %q: %w; %s", ref, err, lostNodeAdvice(ref))
 		}
 		for m := range state.UnfinishedMoves(tx) {
 			if m.To == n.ID && m.Phase == cluster.MoveCommitted { // it would wait for the node forever
-				return fmt.Errorf("node %q: %w: %s was moving to it; `ciao evacuate --lost --restore %[1]s` ends that move", ref, cluster.ErrConflict, m.Name)
+				return fmt.Errorf("node %q: %w: %s was moving to it; %s", ref, cluster.ErrConflict, m.Name, lostNodeAdvice(ref))
 			}
 		}
 		if err := members.Release(tx, n.ID); err != nil {
@@ -249,4 +249,9 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 		return cmp.Or(strings.Compare(a.Noun, b.Noun), strings.Compare(a.Instance, b.Instance), strings.Compare(a.Name, b.Name))
 	})
 	return list, data.Remaining
+}
+
+// lostNodeAdvice tells an operator how to give up a disconnected node, and what that costs.
+func lostNodeAdvice(node string) string {
+	return fmt.Sprintf("if it will not return, power it off and run `ciao evacuate --lost --restore %s`, which loses all writes since the last backups", node)
 }

@@ -144,8 +144,8 @@ func enrol(tx store.Tx, id, name string) (again bool, err error) {
 		if other.State != cluster.NodeMissing {
 			return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is connected: give this machine another name with --name", name, cluster.ErrExists))
 		}
-		return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is not connected: --replace marks it and its data as lost, "+
-			"so first run `ciao evacuate --lost --restore %s` as an operator; or give this machine another name with --name", name, cluster.ErrExists, other.Hostname))
+		return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is not connected: give this machine another name with --name, "+
+			"or use --replace, which marks the old node's data as lost without restoring it; before that, %s", name, cluster.ErrExists, lostNodeAdvice(other.Hostname)))
 	}
 	n, err := state.Nodes.Get(tx, id)
 	if n.Leaving { // an interrupted `ciao leave` is called off

@@ -117,7 +117,7 @@ func TestNamesOfNodesAreTheirOwn(t *testing.T) {
 		w.fake.disconnect(second)
 		w.until("it is missing", func() bool { n, err := w.c.Node(w.ctx, second); return err == nil && n.State == cluster.NodeMissing })
 		request.Replace = false
-		w.refuses(request, cluster.ErrExists, "--replace marks it and its data as lost, so first run `ciao evacuate --lost --restore node-02")
+		w.refuses(request, cluster.ErrExists, "without restoring it; before that, if it will not return, power it off and run `ciao evacuate --lost --restore node-02")
 		request.Replace = true
 		joined := w.joins(request)
 		if n, err := w.c.Node(w.ctx, "node-02"); err != nil || n.ID != joined.Node {

@@ -23,7 +23,8 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 	case n.State == cluster.NodeMissing && n.Evacuated && n.Instances == 0:
 		return nil
 	case n.State == cluster.NodeMissing:
-		c := about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), n.Reason, "Bring it back, or evacuate it with --lost --restore")
+		c := about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), n.Reason,
+			"Bring it back, or power it off and evacuate it with --lost --restore, which loses all writes since the last backups")
 		c.Since = n.Seen
 		return c
 	case n.Impaired:
