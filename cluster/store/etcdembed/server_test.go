@@ -105,8 +105,8 @@ func TestDirectoryIsPrivateAndMovable(t *testing.T) {
 // TestDamagedDirectory: a log that cannot be read is an error, not the end of the process.
 func TestDamagedDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
-	// etcd's failed start leaves a goroutine that creates the next log file, by its path.
-	// It must not do so while the directory is being removed.
+	// After a failed start, etcd leaks a goroutine that preallocates a log file in dir. Renaming
+	// dir keeps that file from appearing while the test's cleanup removes the directory.
 	defer os.Rename(dir, dir+".failed")
 	db, err := etcdembed.Open(t.Context(), etcdembed.Config{Dir: dir, Log: testLog(t)}, counterSchema)
 	if err != nil {
