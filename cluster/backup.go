@@ -43,6 +43,10 @@ type Repository struct {
 	Reason      string       `json:"reason,omitempty"`    // why maintenance last failed
 	Retry       time.Time    `json:"retry,omitzero"`      // when failed maintenance is retried
 	Warnings    []string     `json:"warnings,omitempty"`  // about manifests that were not indexed
+
+	// of a cluster repository: when each archive that it still stores expired, by restic's id
+	Expired map[string]time.Time `json:"expired,omitempty"`
+	Purging bool                 `json:"purging,omitempty"` // an operator has asked to erase the expired archives
 }
 
 // Retention says which backups of each subject are kept. The zero value keeps all.
@@ -112,4 +116,11 @@ type Backup struct {
 	// by retention series, if this is the series' newest backup: when its subject was first found
 	// deleted
 	Orphaned map[string]time.Time `json:"orphaned,omitempty"`
+	// the lineages that were lost with a node and never restored, and of which this is the last
+	// backup; such a backup does not expire
+	Lost []string `json:"lost,omitempty"`
+
+	Deleted   time.Time `json:"deleted,omitzero"`   // when it left the list; zero while it is listed
+	Expired   bool      `json:"expired,omitempty"`  // retention deleted it
+	Undeleted time.Time `json:"undeleted,omitzero"` // when it last returned to the list
 }

@@ -56,7 +56,8 @@ const (
 	CopyReady    CopyState = "ready"
 	CopyFailed   CopyState = "failed" // the reason says why
 	CopyDeleting CopyState = "deleting"
-	CopyLost     CopyState = "lost" // with its node
+	CopyDeleted  CopyState = "deleted" // a backup that can be undeleted
+	CopyLost     CopyState = "lost"    // with its node
 )
 
 // CopyProgress says how far a long task has come.

@@ -165,6 +165,11 @@ var least = map[string]Level{
 	"get-backup":        Viewer,
 	"delete-backup":     Owner,
 
+	"list-deleted-backups":  Viewer,
+	"get-deleted-backup":    Viewer,
+	"undelete-backup":       Owner,
+	"delete-deleted-backup": Owner,
+
 	"list-logins":  Viewer,
 	"get-login":    Viewer,
 	"create-login": Member,

@@ -42,6 +42,8 @@ type Repository struct {
 	Reason      string               `json:"reason" doc:"why its maintenance last failed"`
 	Warnings    []string             `json:"warnings,omitempty"`
 
+	Expired map[string]time.Time `json:"expired,omitempty" doc:"of the whole cluster's: when each archive that can still be restored expired, by id"`
+
 	Attention *cluster.Concern `json:"attention,omitempty" doc:"why it needs attention; absent if it does not"`
 }
 
@@ -77,6 +79,7 @@ type CreateRepository struct {
 type UpdateRepository struct {
 	RepositorySettings
 	TakeOver bool `json:"take_over,omitempty" doc:"write to an attached repository, and apply keep to its backups"`
+	Purge    bool `json:"purge,omitempty" doc:"erase its deleted backups or expired archives now, and free their space"`
 }
 
 // StartBackup requests a backup run. If it names no instances or volumes, the run covers all of
@@ -96,7 +99,7 @@ type Backup struct {
 	Address        string               `json:"address" doc:"of its repository"`
 	Managed        bool                 `json:"managed,omitempty" doc:"it is part of the whole cluster's backups, and cannot be deleted"`
 	Run            uint64               `json:"run,omitempty" doc:"number of the repository's run that made it"`
-	State          cluster.CopyState    `json:"state" doc:"pending, running, ready, failed or deleting"`
+	State          cluster.CopyState    `json:"state" doc:"pending, running, ready, failed, lost, deleted or deleting"`
 	Reason         string               `json:"reason" doc:"why it waits, has failed, or may not be restorable"`
 	Progress       cluster.CopyProgress `json:"progress,omitzero"`
 	SubjectKind    string               `json:"subject_kind" doc:"instance or volume"`
@@ -108,4 +111,7 @@ type Backup struct {
 	Warnings       []string             `json:"warnings,omitempty"`
 	Created        time.Time            `json:"created"`
 	Taken          time.Time            `json:"taken,omitzero" doc:"the instant whose data it has"`
+	Kept           string               `json:"kept,omitempty" doc:"why retention does not apply to it"`
+	Deleted        time.Time            `json:"deleted,omitzero" doc:"when it was deleted, or expired"`
+	Expires        time.Time            `json:"expires,omitzero" doc:"when a deleted one is due to be erased"`
 }

@@ -47,7 +47,7 @@ const UndoHeader = "Ciao-Undo"
 // Undo describes how to recover data that a request deletes. Its text form is "instance db-1
 // replace".
 type Undo struct {
-	Type string // volume or instance; tenant or node for deletions that are purged with it
+	Type string // volume, instance or backup; tenant or node for deletions that are purged with it
 	Name string // or id; "*" means that more were omitted
 	How  UndoMode
 }

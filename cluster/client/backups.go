@@ -96,7 +96,7 @@ func (c *Client) Backup(ctx context.Context, ref string) (api.Backup, error) {
 	return get[api.Backup](ctx, c, backupPath(ref), nil)
 }
 
-// DeleteBackup begins to remove a backup from its repository, or cancels an unfinished one.
+// DeleteBackup deletes a backup, or cancels an unfinished one. See [Client.UndeleteBackup].
 func (c *Client) DeleteBackup(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, backupPath(ref), nil, nil, nil)
 }

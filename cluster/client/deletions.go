@@ -14,7 +14,7 @@ import (
 )
 
 // Purging returns a copy of the client that erases data immediately when it deletes volumes,
-// instances and services. Those deletions cannot be undone.
+// instances, services and backups. Those deletions cannot be undone.
 func (c *Client) Purging() *Client {
 	other := *c
 	other.purging = true

@@ -3,6 +3,8 @@ package nouns
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,8 +21,8 @@ var Repositories = Noun[api.Repository]{
 	Tenant:  func(r api.Repository) string { return r.Tenant },
 	Columns: "name, status, address, schedule, keep, backed up, id, reason",
 	Details: "name, status, address, schedule, time zone, keep, next, last run, missed, progress, succeeded, verified, damage, warnings, " +
-		"tenant, created, id, reason",
-	Optional: "time zone, missed, progress, damage, warnings",
+		"expired archives, tenant, created, id, reason",
+	Optional: "time zone, missed, progress, damage, warnings, expired archives",
 	Values: map[string]func(api.Repository) string{
 		"status":    RepositoryStatus,
 		"keep":      func(r api.Repository) string { return RetentionText(r.Keep) },
@@ -30,6 +32,8 @@ var Repositories = Noun[api.Repository]{
 		"progress":  func(r api.Repository) string { return RepositoryProgress(r, nil) },
 		"warnings":  func(r api.Repository) string { return strings.Join(r.Warnings, "; ") },
 		"reason":    repositoryReason,
+
+		"expired archives": expiredArchives,
 	},
 	Keys:   map[string]func(api.Repository) int64{"backed up": func(r api.Repository) int64 { return -r.Succeeded.Unix() }},
 	List:   (*client.Client).Repositories,
@@ -59,11 +63,46 @@ var Backups = Noun[api.Backup]{
 		"progress":   func(b api.Backup) string { return ProgressText(b.Progress) },
 		"warnings":   func(b api.Backup) string { return strings.Join(b.Warnings, "; ") },
 		"age":        func(b api.Backup) string { return Age(b.Created) },
+		"time left":  func(b api.Backup) string { return TimeLeft(b.Expires) },
+		"reason":     func(b api.Backup) string { return cmp.Or(b.Reason, b.Kept) },
 	},
-	Keys:   map[string]func(api.Backup) int64{"size": backupBytes, "stored": func(b api.Backup) int64 { return b.Stored }},
+	Keys: map[string]func(api.Backup) int64{
+		"size":      backupBytes,
+		"stored":    func(b api.Backup) int64 { return b.Stored },
+		"time left": func(b api.Backup) int64 { return b.Expires.Unix() },
+	},
 	List:   (*client.Client).Backups,
 	Get:    (*client.Client).Backup,
 	Remove: (*client.Client).DeleteBackup,
+}
+
+// DeletedBackups were deleted or have expired, and can be undeleted.
+var DeletedBackups = Noun[api.Backup]{
+	Plural:  "deleted-backups",
+	Name:    Backups.Name,
+	Tenant:  Backups.Tenant,
+	Order:   Backups.Order,
+	Columns: "name, state, of, repository, size, age, time left, id, reason",
+	Details: "name, state, of, repository, parts, size, taken, deleted, expires, tenant, id, reason",
+	Values:  Backups.Values,
+	Keys:    Backups.Keys,
+	List:    (*client.Client).DeletedBackups,
+	Get:     (*client.Client).DeletedBackup,
+	Remove:  (*client.Client).PurgeBackup,
+}
+
+// expiredArchives names the archives that expired last.
+func expiredArchives(r api.Repository) string {
+	const most = 8
+	ids := slices.SortedFunc(maps.Keys(r.Expired), func(a, b string) int { return cmp.Or(r.Expired[b].Compare(r.Expired[a]), cmp.Compare(a, b)) })
+	var texts []string
+	for _, id := range ids[:min(len(ids), most)] {
+		texts = append(texts, fmt.Sprintf("%.8s (expired %s ago)", id, Age(r.Expired[id])))
+	}
+	if len(ids) > most {
+		texts = append(texts, fmt.Sprintf("and %d more", len(ids)-most))
+	}
+	return strings.Join(texts, ", ")
 }
 
 // lastRun is the last finished run.

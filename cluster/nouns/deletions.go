@@ -62,7 +62,7 @@ func (u *Undos) Add(undo api.Undo) {
 func (u *Undos) Sentences(ciao string) (lines []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for _, noun := range []string{"volume", "instance", "tenant", "node"} {
+	for _, noun := range []string{"volume", "instance", "backup", "tenant", "node"} {
 		for _, how := range []api.UndoMode{api.UndoPlain, api.UndoReplace, api.UndoUnsupported, api.UndoUnlikely, api.UndoPurged} {
 			var names []string
 			for _, undo := range u.all {

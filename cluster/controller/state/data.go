@@ -91,7 +91,8 @@ var Backups = own(Noun[cluster.Backup]{
 	Table: "backups",
 	Word:  "backup",
 	Meta: func(b cluster.Backup) Meta {
-		return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name, Managed: b.Managed}
+		// A tenant that undeletes one of the cluster's backups is charged for the row.
+		return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name, Managed: b.Managed && b.Undeleted.IsZero()}
 	},
 	Bound:   Bound{Rows: 20_000, Bytes: 64 << 20},
 	Cascade: DeleteWithTenant,
@@ -100,4 +101,16 @@ var Backups = own(Noun[cluster.Backup]{
 		index(ByState, func(b cluster.Backup) string { return string(b.State) }),
 		subjectIndex(func(b cluster.Backup) cluster.Subject { return b.Subject }),
 	},
+})
+
+// DeletedBackups have left Backups, and are still in their repositories.
+var DeletedBackups = own(Noun[cluster.Backup]{
+	Table: "deleted-backups",
+	Word:  "deleted backup",
+	Meta: func(b cluster.Backup) Meta {
+		return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name, Managed: b.Managed}
+	},
+	Bound:   Backups.noun.Bound,
+	Cascade: DeleteWithTenant,
+	Indexes: Backups.noun.Indexes,
 })
