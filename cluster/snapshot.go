@@ -26,6 +26,17 @@ type Part struct {
 	SizeMiB int64         `json:"size_mib"`          // what it counts against a quota
 	// the virtual size of a disk, or the sum of a directory's file sizes; zero if not measured
 	Bytes int64 `json:"bytes,omitempty"`
+	// In a backup, Bytes counts a file once for each of its hard links, as restic does. UniqueBytes
+	// counts it once; zero if not measured.
+	UniqueBytes int64 `json:"unique_bytes,omitempty"`
+}
+
+// DataBytes returns the size of the part's data: UniqueBytes if that was measured, otherwise Bytes.
+func (p Part) DataBytes() int64 {
+	if p.Content == ContentFiles && p.UniqueBytes > 0 {
+		return min(p.UniqueBytes, p.Bytes)
+	}
+	return p.Bytes
 }
 
 // Subject is the instance or volume that a snapshot, a backup or a deletion was made from. It holds

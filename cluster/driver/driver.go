@@ -247,6 +247,13 @@ type Housed interface {
 	Full(ctx context.Context) string
 }
 
+// ImageCollector is a driver that can remove the images that it has pulled.
+type ImageCollector interface {
+	// CollectImages removes unused ones, least recently used first, while short returns true. It
+	// keeps the images of the needed instances, of which it reads Tenant, Spec.Image and Image.
+	CollectImages(ctx context.Context, needed []Instance, short func() bool) error
+}
+
 // Puller is a driver that pulls images from registries.
 type Puller interface {
 	// Pull fetches an instance's image as Create would, and creates nothing. It uses the instance's
