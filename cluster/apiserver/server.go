@@ -154,6 +154,12 @@ func New(config Config) *Server {
 	return s
 }
 
+// ServeHTTP answers a request from this process, which has no connection. It is authenticated like
+// any other. Only [Server.Run] stores the audit log, and ends requests whose credentials expire.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), connectionKey{}, &connection{})))
+}
+
 // Run serves connections of the listener until ctx ends.
 func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	ctx, end := context.WithCancel(ctx)

@@ -127,6 +127,14 @@ func (c *Client) Borrow() *Client {
 	return &other
 }
 
+// WithTransport returns the same client with another way to send its requests, for example to a
+// server in this process. The transport replaces the client's TLS settings and its failover.
+func (c *Client) WithTransport(transport http.RoundTripper) *Client {
+	other := *c
+	other.http = &http.Client{Transport: transport, CheckRedirect: c.http.CheckRedirect}
+	return &other
+}
+
 // Close closes idle connections.
 func (c *Client) Close() {
 	if c.borrowed {
