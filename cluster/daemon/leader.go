@@ -5,71 +5,19 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/acme"
-	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
-	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/election"
-	"github.com/ciaocloud/ciao/cluster/controller/failover"
-	"github.com/ciaocloud/ciao/cluster/controller/job"
+	"github.com/ciaocloud/ciao/cluster/controller/leader"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
-	"github.com/ciaocloud/ciao/cluster/controller/move"
-	"github.com/ciaocloud/ciao/cluster/controller/move/collect"
-	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
-	"github.com/ciaocloud/ciao/cluster/controller/replacement"
-	"github.com/ciaocloud/ciao/cluster/controller/resize"
-	"github.com/ciaocloud/ciao/cluster/controller/restore"
-	"github.com/ciaocloud/ciao/cluster/controller/route"
-	"github.com/ciaocloud/ciao/cluster/controller/route/lead"
-	"github.com/ciaocloud/ciao/cluster/controller/service"
-	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
-	"github.com/ciaocloud/ciao/cluster/controller/storeguard"
-	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
-
-// loops are the control loops that the leader runs beside the reconciler.
-var loops = []loop.Func{
-	backup.Run,
-	collect.Run,
-	job.Run,
-	lead.Run,
-	failover.Run,
-	deletion.Run,
-	move.Run,
-	evacuation.Run,
-	replacement.Run,
-	restore.Run,
-	resize.Run,
-	route.Verifier{Resolver: net.DefaultResolver}.Run,
-	service.Run,
-	snapshot.Run,
-	snapshot.Collect,
-}
-
-// housekeeping are the loops that also run while a restored cluster waits for `ciao store settle`.
-var housekeeping = []loop.Func{storeguard.Run, user.Run}
-
-// RunLoops runs all control loops, and more, until ctx ends or one of them fails.
-func RunLoops(ctx context.Context, env loop.Env, more ...loop.Func) error {
-	env.Overcommit = cmp.Or(env.Overcommit, cluster.DefaultOvercommit())
-	var parts []part
-	for _, run := range slices.Concat(loops, more) {
-		parts = append(parts, func(ctx context.Context) error { return loop.OnceSettled(ctx, env, run) })
-	}
-	for _, run := range housekeeping {
-		parts = append(parts, func(ctx context.Context) error { return run(ctx, env) })
-	}
-	return together(ctx, parts...)
-}
 
 // leadership runs the loops and a reconciler while this controller leads, and passes the reconciler
 // what the link brings. Each term starts them anew, because what they remember is out of date.
@@ -165,7 +113,7 @@ func (l *leadership) run(ctx context.Context, config reconciler.Config, link rec
 	return together(ctx,
 		func(ctx context.Context) error { return r.Run(ctx, link) },
 		func(ctx context.Context) error { return l.members.Run(ctx, env) },
-		func(ctx context.Context) error { return RunLoops(ctx, env, more...) })
+		func(ctx context.Context) error { return leader.Run(ctx, env, net.DefaultResolver, more...) })
 }
 
 // Connected implements ssntp.Handler.

@@ -22,13 +22,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/leader"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
-	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/cluster/scheduler"
 	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -137,7 +137,7 @@ func newHalves(db store.Store, authority *certs.Authority, logger *slog.Logger, 
 func (h halves) Run(ctx context.Context, link reconciler.Link) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return h.Reconciler.Run(ctx, link) })
-	group.Go(func() error { return daemon.RunLoops(ctx, h.env) })
+	group.Go(func() error { return leader.Run(ctx, h.env, nil) })
 	return group.Wait()
 }
 

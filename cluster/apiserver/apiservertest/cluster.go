@@ -19,15 +19,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/controller/backup"
-	"github.com/ciaocloud/ciao/cluster/controller/deletion"
-	"github.com/ciaocloud/ciao/cluster/controller/job"
+	"github.com/ciaocloud/ciao/cluster/controller/leader"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
-	"github.com/ciaocloud/ciao/cluster/controller/resize"
-	"github.com/ciaocloud/ciao/cluster/controller/restore"
-	"github.com/ciaocloud/ciao/cluster/controller/service"
-	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
@@ -60,14 +54,8 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	a.background(link.Run)
 	env := loop.Env{Store: a.db, Logger: slog.New(slog.DiscardHandler), Site: a.Controller.Site(), Overcommit: cluster.DefaultOvercommit()}
 	env.Nodes, env.Tasks = a.Controller, a.Controller.RunTask
-	env.Unseal = a.secrets.OpenRepository
-	a.background(func(ctx context.Context) error { return resize.Run(ctx, env) })
-	a.background(func(ctx context.Context) error { return backup.Run(ctx, env) })
-	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
-	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
-	a.background(func(ctx context.Context) error { return deletion.Run(ctx, env) })
-	a.background(func(ctx context.Context) error { return restore.Run(ctx, env) })
-	a.background(func(ctx context.Context) error { return snapshot.Run(ctx, env) })
+	env.Unseal, env.Keys, env.Proxy, env.Address = a.secrets.OpenRepository, a.secrets, a.Controller.ConnectProxy, a.Address
+	a.background(func(ctx context.Context) error { return leader.Run(ctx, env, nil) })
 	a.hub = hub
 	a.AddNode()
 	return a

@@ -1,0 +1,72 @@
+// Package leader has the one list of the control loops that the leading controller runs beside its
+// reconciler. The daemon, the simulation and the tests' clusters all start them with [Run].
+package leader
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/deletion"
+	"github.com/ciaocloud/ciao/cluster/controller/failover"
+	"github.com/ciaocloud/ciao/cluster/controller/job"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/move"
+	"github.com/ciaocloud/ciao/cluster/controller/move/collect"
+	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
+	"github.com/ciaocloud/ciao/cluster/controller/replacement"
+	"github.com/ciaocloud/ciao/cluster/controller/resize"
+	"github.com/ciaocloud/ciao/cluster/controller/restore"
+	"github.com/ciaocloud/ciao/cluster/controller/route"
+	"github.com/ciaocloud/ciao/cluster/controller/route/lead"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
+	"github.com/ciaocloud/ciao/cluster/controller/storeguard"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
+)
+
+// loops are the control loops that need nothing but a loop.Env.
+var loops = []loop.Func{
+	backup.Run,
+	collect.Run,
+	job.Run,
+	lead.Run,
+	failover.Run,
+	deletion.Run,
+	move.Run,
+	evacuation.Run,
+	replacement.Run,
+	restore.Run,
+	resize.Run,
+	service.Run,
+	snapshot.Run,
+	snapshot.Collect,
+}
+
+// housekeeping are the loops that also run while a restored cluster waits for `ciao store settle`.
+var housekeeping = []loop.Func{storeguard.Run, user.Run}
+
+// Run runs all control loops, and more, until ctx ends or one of them does. Without a resolver,
+// claims of domains stay unverified.
+func Run(ctx context.Context, env loop.Env, resolver route.Resolver, more ...loop.Func) error {
+	env.Overcommit = cmp.Or(env.Overcommit, cluster.DefaultOvercommit())
+	settled := slices.Concat(loops, more)
+	if resolver != nil {
+		settled = append(settled, route.Verifier{Resolver: resolver}.Run)
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	for _, run := range settled {
+		group.Go(func() error { return cmp.Or(loop.OnceSettled(ctx, env, run), context.Canceled) })
+	}
+	for _, run := range housekeeping {
+		group.Go(func() error { return cmp.Or(run(ctx, env), context.Canceled) })
+	}
+	if err := group.Wait(); err != context.Canceled {
+		return err
+	}
+	return nil
+}
