@@ -70,6 +70,7 @@ const (
 	CauseIncomplete Cause = "incomplete" // a backup run has missed something
 	CauseOverdue    Cause = "overdue"    // a scheduled backup has not happened
 	CauseNoBackup   Cause = "no-backup"  // backup runs have left a volume without a backup
+	CauseReturned   Cause = "returned"   // a lost node has returned with data that was replaced meanwhile
 
 	CauseFull      Cause = "full"       // a node, its disk, the store or a quota is full, or nearly
 	CauseStorage   Cause = "storage"    // a node cannot reach shared storage

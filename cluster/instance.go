@@ -80,6 +80,9 @@ type Instance struct {
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data
 	Purge     bool   `json:"purge,omitempty"`     // deleting: its data is erased, not kept as a Deletion
 
+	Lineages OwnLineages `json:"lineages,omitzero"`
+	LeftData *LeftData   `json:"left_data,omitempty"` // on its previous node
+
 	// a move is about to stop it, so it is not ready and gets no new connections
 	Departing bool `json:"departing,omitempty"`
 	Drained   bool `json:"drained,omitempty"` // departing: its CNCI and the ingress have dropped it

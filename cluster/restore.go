@@ -18,6 +18,8 @@ type Restore struct {
 	Instance string `json:"instance,omitempty"`
 	// the source's parts that are restored, with the target's Role, Volume, Storage and SizeMiB
 	Parts []Part `json:"parts"`
+	// the lineages that the targets take over, by the id of a volume or the Target of another part
+	Lineages map[string]string `json:"lineages,omitempty"`
 	// id of the snapshot that keeps the replaced data, and must be ready first
 	After string `json:"after,omitempty"`
 	// ids of the instances that were told to stop for it, and have yet to be started again

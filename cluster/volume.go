@@ -61,6 +61,7 @@ type Volume struct {
 	// SizeMiB before a user grew the volume; a service matches its entries to disks by this size
 	DeclaredMiB int64 `json:"declared_mib,omitempty"`
 
+	Lineage   string `json:"lineage,omitempty"`   // see LineageID
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data
 	Arriving  string `json:"arriving,omitempty"`  // see Instance.Arriving
 	Growing   bool   `json:"growing,omitempty"`   // its disk is still smaller than SizeMiB

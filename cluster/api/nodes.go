@@ -38,7 +38,7 @@ type Node struct {
 	Version            string             `json:"version"`
 	OneController      bool               `json:"one_controller,omitempty" doc:"its version is too old to learn the addresses of other controllers"`
 	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable; with with_data, also volumes and snapshots"`
-	Unrestored         []string           `json:"unrestored,omitempty" doc:"in the answer to an evacuation with restore: the data that is not restored, with the reason"`
+	Unrestored         []string           `json:"unrestored,omitempty" doc:"in the answer to the evacuation of a lost node: the data that is not restored, with the reason"`
 	Restores           []string           `json:"restores,omitempty" doc:"in that answer: the ids of the restores that it has begun, and of the unfinished ones of an earlier evacuation"`
 	Seen               time.Time          `json:"seen" doc:"when it last reported"`
 

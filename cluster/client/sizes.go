@@ -66,6 +66,19 @@ func (c *Client) AwaitResized(ctx context.Context, wanted api.Instance) (api.Ins
 	return i, err
 }
 
+// StartInstanceWithData is [Client.StartInstance], but refuses an instance whose data was lost with
+// its node, instead of starting it empty.
+func (c *Client) StartInstanceWithData(ctx context.Context, ref string) (api.Instance, error) {
+	i, err := c.Instance(ctx, ref)
+	switch {
+	case err != nil:
+		return i, err
+	case i.State == cluster.Stopped && i.Cause == cluster.CauseLocalData:
+		return i, failed(cluster.ErrConflict, "instance %s is stopped: %s", i.Name, i.Reason)
+	}
+	return c.StartInstance(ctx, i.ID)
+}
+
 // RestartInstance stops an instance, starts it again, and waits until it is ready.
 func (c *Client) RestartInstance(ctx context.Context, ref string) (api.Instance, error) {
 	i, err := c.StopInstance(ctx, ref)
@@ -73,7 +86,7 @@ func (c *Client) RestartInstance(ctx context.Context, ref string) (api.Instance,
 		_, err = c.Wait(ctx, []api.Instance{i}, Inactive, nil)
 	}
 	if err == nil {
-		i, err = c.StartInstance(ctx, i.ID)
+		i, err = c.StartInstanceWithData(ctx, i.ID)
 	}
 	if err != nil {
 		return i, err

@@ -1,6 +1,9 @@
 package state
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -8,6 +11,7 @@ import (
 // Indexes of the tables of copies.
 const (
 	ByOriginal   = "original"   // the ids of the subject's instance and volumes
+	ByLineage    = "lineage"    // of backups: the LineageKey of each part
 	ByRepository = "repository" // of backups
 	BySource     = "source"     // of unfinished restores: the id of the copy
 )
@@ -23,6 +27,21 @@ func subjectIndex[T any](of func(T) cluster.Subject) store.Index[T] {
 		}
 		return ids
 	}}
+}
+
+func backupLineages(b cluster.Backup) (keys []string) {
+	for _, p := range b.Parts {
+		keys = append(keys, LineageKey(b.Tenant, b.Subject.LineageOf(p)))
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// LineageKey returns the key of a lineage in the index ByLineage. All lineages that derive from one
+// base share a key, because the controller does not know an instance's VOLUME directories.
+func LineageKey(tenant, lineage string) string {
+	base, _, _ := strings.Cut(lineage, ":")
+	return tenant + "/" + base
 }
 
 // Snapshots hold users' data, so they are never deleted with their tenant.
@@ -97,6 +116,7 @@ var Backups = own(Noun[cluster.Backup]{
 	Bound:   Bound{Rows: 20_000, Bytes: 64 << 20},
 	Cascade: DeleteWithTenant,
 	Indexes: []store.Index[cluster.Backup]{
+		{Name: ByLineage, Keys: backupLineages},
 		index(ByRepository, func(b cluster.Backup) string { return b.Repository }),
 		index(ByState, func(b cluster.Backup) string { return string(b.State) }),
 		subjectIndex(func(b cluster.Backup) cluster.Subject { return b.Subject }),

@@ -108,6 +108,10 @@ func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Tim
 // LeaveNode takes an instance from its node, which has nothing of it any more. A CNCI gets another
 // address elsewhere.
 func LeaveNode(i *cluster.Instance) {
+	if DataOutsideVolumes(*i) != "" {
+		i.LeftData = &cluster.LeftData{Node: i.Node, Lineages: i.Lineages}
+		RenewLineages(i)
+	}
 	i.Node, i.Bound, i.Underlay, i.Restarts = "", false, netip.Addr{}, 0
 	i.ImageVolumes, i.AgentLost = "", time.Time{}
 	i.Departing, i.Drained, i.Resuming, i.Arriving = false, false, false, ""
