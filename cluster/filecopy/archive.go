@@ -44,6 +44,9 @@ func Open(r io.Reader, several bool, skipped func(name string)) (*Reader, error)
 
 var errSpecial = invalid("the source is a device, pipe or socket; only files, directories and links can be copied")
 
+// Top describes the file or directory that a tree consists of. Call it before Next.
+func (r *Reader) Top() tar.Header { return *r.first }
+
 // Rename gives a tree another name. With "." the entries of a directory have no prefix.
 func (r *Reader) Rename(name string) { r.as = name }
 

@@ -3,6 +3,7 @@ package filecopy
 import (
 	"archive/tar"
 	"bufio"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -31,12 +32,36 @@ func Pack(w io.Writer, source string, follow bool, skipped func(name string)) er
 	if special(info) {
 		return errSpecial
 	}
-	buffered := bufio.NewWriterSize(w, 32<<10)
-	p := packer{tar.NewWriter(buffered), skipped}
-	if err := p.add(source, Name(filepath.ToSlash(source[len(filepath.VolumeName(source)):])), info); err != nil {
+	top, err := headerOf(source, Name(filepath.ToSlash(source[len(filepath.VolumeName(source)):])), info)
+	if err != nil {
 		return err
 	}
-	if err := p.out.Close(); err != nil {
+	return writeArchive(w, skipped, func(add Visit) error { return add.walk(source, top) })
+}
+
+// Visit receives a file, with its content if it is a regular one. It returns io.EOF if the content
+// is shorter than the header says.
+type Visit func(h tar.Header, content io.Reader) error
+
+// writeArchive archives the files that fill adds. It writes the end marker only if fill succeeds.
+func writeArchive(w io.Writer, skipped func(name string), fill func(add Visit) error) error {
+	buffered := bufio.NewWriterSize(w, 32<<10)
+	out := tar.NewWriter(buffered)
+	err := fill(func(h tar.Header, content io.Reader) error {
+		if h.Typeflag == tar.TypeFifo {
+			skipped(h.Name)
+			return nil
+		}
+		err := writeHeader(out, &h)
+		if err == nil && h.Typeflag == tar.TypeReg {
+			_, err = io.CopyN(out, content, h.Size)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := out.Close(); err != nil {
 		return err
 	}
 	return buffered.Flush()
@@ -44,31 +69,44 @@ func Pack(w io.Writer, source string, follow bool, skipped func(name string)) er
 
 func special(info fs.FileInfo) bool { return info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 }
 
-type packer struct {
-	out     *tar.Writer
-	skipped func(name string)
+// describe returns the header of a file, without following it.
+func describe(file, name string) (*tar.Header, error) {
+	info, err := filekind.Lstat(file)
+	if err != nil {
+		return nil, classified(file, err)
+	}
+	return headerOf(file, name, info)
 }
 
-// add does not use tar.FileInfoHeader, which would read the /etc/passwd of an instance.
-func (p packer) add(file, name string, info fs.FileInfo) (err error) {
-	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
+// headerOf does not use tar.FileInfoHeader, which would read the /etc/passwd of an instance.
+func headerOf(file, name string, info fs.FileInfo) (h *tar.Header, err error) {
+	h = &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
 	if runtime.GOOS == "windows" { // where all files seem writable by everybody
 		h.Mode &^= 0o022
 	}
 	switch {
 	case special(info):
-		p.skipped(name)
-		return nil
+		h.Typeflag = tar.TypeFifo
 	case info.Mode().IsRegular():
-		return p.addFile(file, h)
+		h.Typeflag, h.Size = tar.TypeReg, info.Size()
 	case info.IsDir():
-		return p.addDirectory(file, name, h)
+		h.Typeflag = tar.TypeDir
+	default:
+		h.Linkname, err = os.Readlink(file)
+		h.Typeflag, h.Linkname = tar.TypeSymlink, filepath.ToSlash(h.Linkname)
 	}
-	if h.Linkname, err = os.Readlink(file); err != nil {
-		return classified(file, err)
+	return h, classified(file, err)
+}
+
+// walk visits a file of this machine, and everything below it.
+func (visit Visit) walk(file string, h *tar.Header) error {
+	if h.Typeflag == tar.TypeReg {
+		return visit.regular(file, h)
 	}
-	h.Typeflag, h.Linkname = tar.TypeSymlink, filepath.ToSlash(h.Linkname)
-	return writeHeader(p.out, h)
+	if err := visit(*h, nil); err != nil || h.Typeflag != tar.TypeDir {
+		return err
+	}
+	return eachEntry(file, h.Name, visit.walk)
 }
 
 // open opens what was a file or directory. An instance may have replaced it with a pipe, which
@@ -77,7 +115,7 @@ func open(name string) (*os.File, error) {
 	return os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
 }
 
-func (p packer) addFile(file string, h *tar.Header) error {
+func (visit Visit) regular(file string, h *tar.Header) error {
 	content, err := open(file)
 	if err != nil {
 		return classified(file, err)
@@ -87,26 +125,23 @@ func (p packer) addFile(file string, h *tar.Header) error {
 	if err != nil {
 		return classified(file, err)
 	}
-	h.Typeflag, h.Size = tar.TypeReg, info.Size()
-	if err := writeHeader(p.out, h); err != nil {
-		return err
-	}
-	if _, err = io.CopyN(p.out, content, h.Size); err == io.EOF {
+	h.Size = info.Size()
+	if err = visit(*h, content); err == io.EOF {
 		return failed(cluster.ErrConflict, "%q shrank while it was read; copy it again", file)
 	}
 	return classified(file, err)
 }
 
-func (p packer) addDirectory(directory, name string, h *tar.Header) error {
+// namesAtOnce bounds the memory for a directory. The entries of a larger one are not in order.
+const namesAtOnce = 1024
+
+// eachEntry calls do for the entries of a directory, whose own header has the given name.
+func eachEntry(directory, name string, do func(file string, h *tar.Header) error) error {
 	list, err := open(directory)
 	if err != nil {
 		return classified(directory, err)
 	}
 	defer list.Close()
-	h.Typeflag = tar.TypeDir
-	if err := writeHeader(p.out, h); err != nil {
-		return err
-	}
 	if !os.IsPathSeparator(directory[len(directory)-1]) {
 		directory += string(filepath.Separator) // filepath.Join would resolve .. without its links
 	}
@@ -119,27 +154,17 @@ func (p packer) addDirectory(directory, name string, h *tar.Header) error {
 			return classified(directory, err)
 		}
 		slices.Sort(entries)
-		if err := p.addEntries(directory, name, entries); err != nil {
-			return err
-		}
-	}
-}
-
-// namesAtOnce bounds the memory for a directory. The entries of a larger one are not in order.
-const namesAtOnce = 1024
-
-func (p packer) addEntries(directory, name string, entries []string) error {
-	for _, entry := range entries {
-		info, err := filekind.Lstat(directory + entry)
-		switch {
-		case os.IsNotExist(err): // deleted in the meantime
-		case err != nil:
-			return classified(directory+entry, err)
-		default:
-			if err := p.add(directory+entry, path.Join(name, entry), info); err != nil {
+		for _, entry := range entries {
+			h, err := describe(directory+entry, path.Join(name, entry))
+			if errors.Is(err, cluster.ErrNotFound) { // deleted in the meantime
+				continue
+			}
+			if err == nil {
+				err = do(directory+entry, h)
+			}
+			if err != nil {
 				return err
 			}
 		}
 	}
-	return nil
 }
