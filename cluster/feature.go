@@ -52,6 +52,8 @@ const (
 	FeatureSnapshots Feature = "snapshots" // and restores
 	FeatureBackups   Feature = "backups"
 
+	FeatureReadCopies Feature = "read_copies" // it lists and copies the files of snapshots and backups
+
 	FeatureIngress        Feature = "ingress"
 	FeatureSecurityGroups Feature = "security_groups" // its ports and CNCIs enforce them
 
@@ -71,7 +73,7 @@ func Features() []Feature {
 		FeatureEarlyPull, FeatureNewRoot,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
-		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups,
+		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies,
 		FeatureIngress, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
 	}
 }

@@ -83,6 +83,12 @@ var least = map[string]Level{
 	"rollback-instance": Member,
 	"rollback-volume":   Member,
 
+	// Files in snapshots and backups. Their names are data too.
+	"list-snapshot-files": Member,
+	"list-backup-files":   Member,
+	"copy-from-snapshot":  Member,
+	"copy-from-backup":    Member,
+
 	// Moves
 	"list-moves":  Viewer,
 	"get-move":    Viewer,

@@ -21,19 +21,19 @@ type Copy struct {
 // CopyFrom writes the tar archive of a file or directory in a container or process. The archive is
 // complete only if there is no error, and its names must not be trusted.
 func (c *Client) CopyFrom(ctx context.Context, ref string, files Copy, archive io.Writer) error {
-	return c.copyFiles(ctx, ref, "/copy-out", files, stream.Terminal{Output: archive})
+	return c.copyFiles(ctx, "instances/"+url.PathEscape(ref)+"/copy-out", "copying files", files, stream.Terminal{Output: archive})
 }
 
 // CopyTo copies the tar archive of one file or directory into a container or process.
 func (c *Client) CopyTo(ctx context.Context, ref string, files Copy, archive io.Reader) error {
-	return c.copyFiles(ctx, ref, "/copy-in", files, stream.Terminal{Input: archive, Output: io.Discard})
+	return c.copyFiles(ctx, "instances/"+url.PathEscape(ref)+"/copy-in", "copying files", files, stream.Terminal{Input: archive, Output: io.Discard})
 }
 
-func (c *Client) copyFiles(ctx context.Context, ref, route string, files Copy, ends stream.Terminal) error {
+func (c *Client) copyFiles(ctx context.Context, route, feature string, files Copy, ends stream.Terminal) error {
 	query := values("path", files.Path, "follow_link", strconv.FormatBool(files.FollowLink), "extract", strconv.FormatBool(files.Extract))
-	conn, err := c.dial(ctx, "instances/"+url.PathEscape(ref)+route, query)
+	conn, err := c.dial(ctx, route, query)
 	if noSuchRoute(err) {
-		return c.tooOld("copying files")
+		return c.tooOld(feature)
 	}
 	if err != nil {
 		return err

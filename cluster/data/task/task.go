@@ -37,6 +37,8 @@ type Request struct {
 	Probe    *Probe    `json:"probe,omitempty"`
 
 	Move *Move `json:"move,omitempty"`
+
+	Files *Files `json:"files,omitempty"`
 }
 
 // Repository returns the repository that the task opens, or nil.
@@ -48,6 +50,8 @@ func (r Request) Repository() *Repository {
 		return &r.Maintain.Repository
 	case r.Restore != nil:
 		return r.Restore.Repository
+	case r.Files != nil:
+		return r.Files.Repository
 	}
 	return nil
 }
@@ -73,6 +77,8 @@ type Result struct {
 	Initialized bool       `json:"initialized,omitempty"` // Maintain with Init: it has created the repository
 	Damage      string     `json:"damage,omitempty"`      // Maintain: damage found by pruning or verifying
 	Missing     []string   `json:"missing,omitempty"`     // Maintain with Expect
+
+	Files cluster.FileList `json:"files,omitzero"` // Files with a Limit
 
 	// see MoveStep
 	Port      uint16    `json:"port,omitempty"`

@@ -16,7 +16,8 @@ import (
 )
 
 // A stream's input is the request, and its output is a sequence of messages, all in JSON. The node
-// resends its progress as a heartbeat, so that the caller detects a hung node.
+// resends its progress as a heartbeat, so that the caller detects a hung node. The stream's error
+// output carries the archive of [Files].
 const (
 	reportEvery = time.Second
 	silence     = 2 * time.Minute
@@ -101,7 +102,11 @@ func Call(ctx context.Context, conn stream.Conn, request Request, report Report)
 		return nil
 	}}
 	renewed := io.MultiReader(bytes.NewReader(input), renewals{ctx.Done()})
-	_, err = stream.Attend(ctx, conn, stream.Terminal{Input: renewed, Output: output, Errors: io.Discard})
+	archive := io.Discard
+	if request.Files != nil && request.Files.Archive != nil {
+		archive = unwatched{request.Files.Archive, watchdog}
+	}
+	_, err = stream.Attend(ctx, conn, stream.Terminal{Input: renewed, Output: output, Errors: archive})
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return Result{}, Interrupted(context.Cause(ctx))
@@ -113,6 +118,18 @@ func Call(ctx context.Context, conn stream.Conn, request Request, report Report)
 		return Result{}, Interrupted(errors.New("the node ended the task without a result"))
 	}
 	return *last.Result, nil
+}
+
+// unwatched suspends a watchdog during each write, because a slow reader is not a hung node.
+type unwatched struct {
+	io.Writer
+	watchdog *time.Timer
+}
+
+func (u unwatched) Write(data []byte) (int, error) {
+	u.watchdog.Stop()
+	defer u.watchdog.Reset(silence)
+	return u.Writer.Write(data)
 }
 
 // lines is a writer that passes on whole lines.
@@ -143,8 +160,14 @@ func Serve(ctx context.Context, ends stream.Ends, run Func) error {
 	if err := json.NewDecoder(io.LimitReader(ends.Input, maxRequest)).Decode(&request); err != nil {
 		return fmt.Errorf("%w: the task's request: %w", cluster.ErrInvalid, err)
 	}
-	ctx, release := leased(ctx, ends.Input)
-	defer release()
+	if request.Files != nil {
+		// It only reads, so it needs no lease, whose renewals a slow reader would hold up.
+		request.Files.Archive = ends.Errors
+	} else {
+		var release func()
+		ctx, release = leased(ctx, ends.Input)
+		defer release()
+	}
 	output := json.NewEncoder(ends.Output)
 	var latest atomic.Pointer[cluster.CopyProgress]
 	latest.Store(new(cluster.CopyProgress))
