@@ -58,6 +58,7 @@ type NodeStatistics struct {
 	Memory    Amount               `json:"memory"`
 	Disk      Amount               `json:"disk"`
 	Instances []InstanceStatistics `json:"instances,omitempty"`
+	Space     Space                `json:"space,omitzero"`
 }
 
 // Amount is a total and what is left of it, in MiB.

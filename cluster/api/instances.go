@@ -42,6 +42,7 @@ type Instance struct {
 	MemoryMiB   int64             `json:"memory_mib"`
 	Replaces    string            `json:"replaces,omitempty" doc:"id of the instance that it replaces"`
 	DiskMiB     int64             `json:"disk_mib" doc:"disk space reserved on its node"`
+	DiskMiBUsed int64             `json:"disk_mib_used,omitempty" doc:"disk space that it takes outside its volumes, rounded up; absent until it is measured"`
 	Progress    *Progress         `json:"progress,omitempty" doc:"how far its start has come, while it starts"`
 	LocalData   string            `json:"local_data,omitempty" doc:"data on its node that is on no volume: disk (a VM's root disk), image-volumes (VOLUME directories of a container's image) or unreported (its node has not said whether it has such directories)"`
 	OnlyCopy    bool              `json:"only_copy,omitempty" doc:"no volume has a copy of its local data, so deleting it discards that"`

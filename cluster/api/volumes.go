@@ -33,6 +33,7 @@ type Volume struct {
 	Content     cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
 	Storage     cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
 	SizeMiB     int64                 `json:"size_mib"`
+	UsedMiB     int64                 `json:"used_mib,omitempty" doc:"disk space that it takes on its node, rounded up; absent until it is measured, and for a volume in Ceph"`
 	Growing     bool                  `json:"growing,omitempty" doc:"its disk does not have that size yet"`
 	NoBackup    bool                  `json:"no_backup,omitempty" doc:"backups leave it out"`
 	Image       string                `json:"image" doc:"name of the image that it was copied from"`

@@ -119,6 +119,11 @@ type VolumeOrder struct {
 	Disposal Disposal `cbor:"110,keyasint,omitzero"` // with Delete
 	// with Delete: the id under which the data is kept; default the volume's
 	Deletion string `cbor:"111,keyasint,omitempty"`
+	// with Delete: the volume's tenant, if it is known
+	Tenant string `cbor:"140,keyasint,omitempty"`
+	// The order only corrects the size in the node's statistics, and has no answer. Nodes that report
+	// no sizes never get it.
+	Resized bool `cbor:"141,keyasint,omitempty"`
 }
 
 // VolumeChange attaches a volume to a running instance, or detaches it. If the instance does not

@@ -63,6 +63,8 @@ type NodeStatus struct {
 	Unreached string `cbor:"21,keyasint,omitempty"`
 	// all of its machine; empty while it does not know them
 	Addresses []netip.Addr `cbor:"40,keyasint,omitempty"`
+	// a disk is short of space, so other nodes are preferred
+	ShortOfSpace bool `cbor:"140,keyasint,omitempty"`
 }
 
 // Inventory is everything that a node has (agent, netagent → scheduler, controllers). The node
