@@ -27,6 +27,8 @@ const (
 type room struct {
 	mu    sync.Mutex
 	disks []disk // of the engine; nil is unknown
+
+	layers sync.Map // the writable layers that were seen mounted: directories by container id
 }
 
 // disk is a directory of the engine, and whether its disk last counted as full.

@@ -2,7 +2,6 @@ package disk
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,25 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/require"
 )
-
-func TestSizeCountsBlocksAndInodes(t *testing.T) {
-	root, outside := t.TempDir(), filepath.Join(t.TempDir(), "file")
-	data := bytes.Repeat([]byte("x"), 2*mib)
-	require.NoError(t, os.WriteFile(outside, data, 0o600))
-	require.NoError(t, os.Symlink(outside, root+"/link"))
-	require.NoError(t, os.WriteFile(root+"/data", data, 0o600))
-	require.NoError(t, os.Link(root+"/data", root+"/same"))
-	require.NoError(t, os.WriteFile(root+"/sparse", nil, 0o600))
-	require.NoError(t, os.Truncate(root+"/sparse", gib))
-	for i := range mib / inodeBytes {
-		require.NoError(t, os.WriteFile(fmt.Sprint(root, "/", i), nil, 0o600))
-	}
-	if size, _ := sizeOf([]string{root, root + "/gone"}); size/mib != 3 {
-		t.Errorf("%d KiB, want a little over 3 MiB", size>>10)
-	}
-}
 
 func TestPreallocatedBlocksAreReleasedWithoutLoss(t *testing.T) {
 	root := t.TempDir()
@@ -43,9 +26,9 @@ func TestPreallocatedBlocksAreReleasedWithoutLoss(t *testing.T) {
 		_, err = file.WriteAt([]byte("data"), offset)
 		require.NoError(t, err)
 	}
-	before, _ := sizeOf([]string{root})
-	walk(root, releasePreallocated)
-	after, _ := sizeOf([]string{root})
+	before, _ := usage.Occupied(t.Context(), root)
+	usage.Walk(t.Context(), root, releasePreallocated)
+	after, _ := usage.Occupied(t.Context(), root)
 	got, err := os.ReadFile(file.Name())
 	require.NoError(t, err)
 	if before < 64*mib || after > 8*mib || !bytes.Equal(got, want) {

@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -50,7 +51,6 @@ type Guard struct {
 	surveying   sync.Mutex // guards the fields up to mu
 	state       state
 	policy      policy
-	layers      map[string]string // writable layers, by container
 	failing     bool
 	interrupted []string // the pulls that an earlier launcher left in state.Pulling
 
@@ -219,7 +219,7 @@ func (g *Guard) enforce(ctx context.Context) error {
 		return err
 	}
 	err = errors.Join(g.inherit(found.guests), g.recordInterrupted(ctx, found.engine), g.collectImages(ctx, found))
-	use := usage{space: spaceOf(found.directories)}
+	use := consumption{space: spaceOf(found.directories)}
 	// Writes made during the measurement count towards the next survey.
 	use.space.used, use.space.inodes = found.space.used, found.space.inodes
 	for _, image := range g.state.Images {
@@ -278,7 +278,7 @@ func (g *Guard) stop(ctx context.Context, c guest, reason string) error {
 		return err
 	}
 	for _, path := range c.paths {
-		walk(path, releasePreallocated)
+		usage.Walk(ctx, path, releasePreallocated)
 	}
 	g.poke()
 	return nil

@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -240,7 +241,7 @@ func (g *Guard) countImage(ctx context.Context, engine *client.Client, name stri
 		pulled.Tags = append(without(pulled.Tags, reference.FamiliarString(named)), reference.FamiliarString(named))
 	}
 	// overlay2 reports the lengths of files, which can be far less than they occupy.
-	layers, tooDeep := sizeOf(append(filepath.SplitList(found.GraphDriver.Data["LowerDir"]), found.GraphDriver.Data["UpperDir"]))
+	layers, tooDeep := usage.Occupied(ctx, append(filepath.SplitList(found.GraphDriver.Data["LowerDir"]), found.GraphDriver.Data["UpperDir"])...)
 	listed, _ := listImages(ctx, engine) // on failure, the other two sizes are used
 	if tooDeep {
 		g.log.Warn("cannot measure all of a guest's image", "image", name)

@@ -1,21 +1,16 @@
 package disk
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
-	cerrdefs "github.com/containerd/errdefs"
 	dockercontainer "github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
-	"github.com/moby/sys/mountinfo"
 
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
 // guest is a measured container.
@@ -47,71 +42,28 @@ func (g *Guard) measure(ctx context.Context) (findings, error) {
 	if err != nil {
 		return found, err
 	}
-	tenant, layers := g.config.Tenant(), map[string]string{}
-	all = slices.DeleteFunc(all, func(c dockercontainer.Summary) bool {
-		other := tenant == "" || c.Labels[container.LabelTenant] != tenant || c.Labels[container.LabelNode] != g.config.Driver.Node
-		found.othersUse[c.ImageID] = found.othersUse[c.ImageID] || other
-		return other
-	})
-	var mounted map[string]string
-	var processes map[string][]string
-	if len(all) > 0 {
-		mounted, processes = mountedLayers(), processesByContainer()
+	tenant := g.config.Tenant()
+	isGuest := func(other string) bool { return tenant != "" && other == tenant }
+	footprints, err := g.Footprints(ctx, isGuest, true)
+	if err != nil {
+		return found, err
 	}
-	for _, summary := range all {
-		c, err := found.engine.ContainerInspect(ctx, summary.ID)
-		if cerrdefs.IsNotFound(err) {
+	for _, c := range all {
+		if !isGuest(c.Labels[container.LabelTenant]) || c.Labels[container.LabelNode] != g.config.Driver.Node {
+			found.othersUse[c.ImageID] = true
+		}
+		at := slices.IndexFunc(footprints, func(f driver.Footprint) bool { return f.Container == c.ID })
+		if at < 0 {
 			continue
-		} else if err != nil {
-			return found, err
 		}
-		layers[c.ID] = cmp.Or(c.GraphDriver.Data["UpperDir"], mounted[c.ID], g.layers[c.ID])
-		one := guest{instance: summary.Labels[container.LabelInstance], image: summary.ImageID, running: c.State.Running, paths: writablePaths(c)}
-		if layers[c.ID] != "" {
-			one.paths = append(one.paths, layers[c.ID])
-		} else if sized, _, err := found.engine.ContainerInspectWithRaw(ctx, c.ID, true); err == nil && sized.SizeRw != nil {
-			one.bytes = *sized.SizeRw // other storage drivers, or containerd's store while it is not mounted
+		f := footprints[at]
+		one := guest{instance: f.Instance, image: c.ImageID, running: f.Running, paths: slices.Concat(f.Directories, f.Layer, f.Files)}
+		one.bytes, one.tooDeep = usage.Occupied(ctx, one.paths...)
+		one.bytes += f.LayerBytes
+		for _, bytes := range f.Deleted {
+			one.bytes += bytes
 		}
-		files, tooDeep := sizeOf(one.paths)
-		one.bytes, one.tooDeep = one.bytes+files+sizeOfDeleted(processes[c.ID]), tooDeep
 		found.guests = append(found.guests, one)
 	}
-	g.layers = layers
-	return found, nil
-}
-
-// writablePaths returns where a container can write outside its layer: its volumes, its log, and
-// files such as /etc/hosts.
-func writablePaths(c dockercontainer.InspectResponse) (paths []string) {
-	for _, m := range c.Mounts {
-		if !m.RW {
-			continue
-		}
-		if info, err := os.Lstat(m.Source); err == nil && (m.Type == mount.TypeVolume || info.Mode().IsRegular()) {
-			paths = append(paths, m.Source)
-		}
-	}
-	for _, file := range []string{c.LogPath, c.HostnamePath, c.HostsPath, c.ResolvConfPath} {
-		for directory := filepath.Dir(file); filepath.IsAbs(directory) && directory != "/"; directory = filepath.Dir(directory) {
-			if filepath.Base(directory) == c.ID {
-				return append(paths, directory)
-			}
-		}
-	}
-	return paths
-}
-
-// mountedLayers returns the writable layers of running containers, by id. With containerd's image
-// store, the engine does not report them, but mounts each at rootfs/SNAPSHOTTER/ID.
-func mountedLayers() map[string]string {
-	layers := map[string]string{}
-	mounts, _ := mountinfo.GetMounts(mountinfo.FSTypeFilter("overlay")) // without them, the engine measures
-	for _, m := range mounts {
-		for option := range strings.SplitSeq(m.VFSOptions, ",") {
-			if directory, is := strings.CutPrefix(option, "upperdir="); is {
-				layers[filepath.Base(m.Mountpoint)] = directory
-			}
-		}
-	}
-	return layers
+	return found, ctx.Err()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
 // Limits are a member's offer of disk space, in MiB. Zero means the default.
@@ -35,8 +36,8 @@ func (l Limits) on(size int64) (total, each int64) {
 	return total, min(total, cmp.Or(bytes(l.ContainerMiB), min(total/2, maxDefaultContainer)))
 }
 
-// usage is what counts against the limits, in bytes.
-type usage struct {
+// consumption is what counts against the limits, in bytes.
+type consumption struct {
 	space  space
 	images int64 // all that were pulled for guests
 	guests []guestUsage
@@ -80,7 +81,7 @@ type policy struct {
 	exceeded map[string]string // guests over their own limit; cleared when the launcher restarts
 }
 
-func (p *policy) judge(use usage) verdict {
+func (p *policy) judge(use consumption) verdict {
 	total, each := p.limits.on(use.space.size)
 	v := verdict{stopped: map[string]string{}, each: each, total: total, images: use.images, guests: len(use.guests), space: use.space}
 	for _, g := range use.guests {
@@ -104,7 +105,7 @@ func (p *policy) judge(use usage) verdict {
 		own, grown := each-g.files-g.image, g.files-baseline[g.instance]
 		switch {
 		case g.tooDeep:
-			v.stopped[g.instance] = fmt.Sprintf("its directories are nested more than %d deep, so its host cannot measure them", maxDepth)
+			v.stopped[g.instance] = fmt.Sprintf("its directories are nested more than %d deep, so its host cannot measure them", usage.MaxDepth)
 		case own < 0 || p.exceeded[g.instance] != "":
 			exceeded[g.instance] = cmp.Or(p.exceeded[g.instance], overLimit(total, each))
 			v.stopped[g.instance] = exceeded[g.instance]

@@ -45,7 +45,7 @@ func TestPolicy(t *testing.T) {
 		{name: "its image counts for a", a: 501, images: 100, freeGiB: 50, stopped: "a", becauseOf: "600 MiB"},
 		{name: "a stays stopped without its deleted files", freeGiB: 50, stopped: "a"},
 	} {
-		v := p.judge(usage{
+		v := p.judge(consumption{
 			space:  space{size: 100 * gib, available: step.freeGiB * gib},
 			images: step.images * mib,
 			guests: []guestUsage{{"a", step.a * mib, step.images * mib, false}, {"b", step.b * mib, 0, false}},
@@ -59,7 +59,7 @@ func TestPolicy(t *testing.T) {
 
 func TestUnmeasurableGuestStopsNoOther(t *testing.T) {
 	var p policy
-	v := p.judge(usage{space: space{size: 100 * gib, available: 50 * gib}, guests: []guestUsage{{"a", mib, 0, true}, {"b", mib, 0, false}}})
+	v := p.judge(consumption{space: space{size: 100 * gib, available: 50 * gib}, guests: []guestUsage{{"a", mib, 0, true}, {"b", mib, 0, false}}})
 	if v.full != "" || len(v.stopped) != 1 || v.stopped["a"] == "" {
 		t.Errorf("%+v", v)
 	}
@@ -74,7 +74,7 @@ func TestStoppedGuestDoesNotStart(t *testing.T) {
 
 func TestSmallerOfferStopsNoIdleGuest(t *testing.T) {
 	p := policy{limits: Limits{TotalMiB: 100, ContainerMiB: 100}}
-	v := p.judge(usage{space: space{size: 100 * gib, available: 50 * gib}, guests: []guestUsage{{"a", 90 * mib, 0, false}, {"b", 90 * mib, 0, false}}})
+	v := p.judge(consumption{space: space{size: 100 * gib, available: 50 * gib}, guests: []guestUsage{{"a", 90 * mib, 0, false}, {"b", 90 * mib, 0, false}}})
 	if v.full == "" || len(v.stopped) > 0 || v.headroom != 5*mib {
 		t.Errorf("%+v", v)
 	}
@@ -86,7 +86,7 @@ func TestStoppedGuestIsToldTheRemedy(t *testing.T) {
 		{TotalMiB: 150, ContainerMiB: 1000}: "`ciao edge create --disk SIZE --container-disk SIZE`",
 	} {
 		p := policy{limits: limits}
-		v := p.judge(usage{space: space{size: 100 * gib, available: 50 * gib}, images: 20 * mib, guests: []guestUsage{{"a", 160 * mib, 0, false}}})
+		v := p.judge(consumption{space: space{size: 100 * gib, available: 50 * gib}, images: 20 * mib, guests: []guestUsage{{"a", 160 * mib, 0, false}}})
 		if !strings.Contains(v.stopped["a"], want) {
 			t.Errorf("%+v: %q", limits, v.stopped["a"])
 		}
