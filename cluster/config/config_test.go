@@ -246,3 +246,24 @@ func TestEmptyNewUsersAdmitsNobody(t *testing.T) {
 		}
 	}
 }
+
+func TestProxyIsCheckedButNotRepeated(t *testing.T) {
+	for keys, valid := range map[string]bool{
+		`proxy: "http://me:hunter2%2F@proxy:3128/"`:                                 true,
+		`proxy: "https://[fd00::1]", no_proxy: [.corp.test, 10.0.0.0/8, "fd00::2"]`: true,
+		`proxy: "me:hunter2@proxy:3128"`:                                            false,
+		`proxy: "socks5://me:hunter2@proxy"`:                                        false,
+		`proxy: "http://me:12/hunter2@proxy"`:                                       false,
+		`proxy: "http://me:#hunter2@proxy"`:                                         false,
+		`proxy: "http://me:hunter2%@proxy"`:                                         false,
+		`proxy: "http://me:hunter2@proxy:99999"`:                                    false,
+		`proxy: ["http://me:hunter2@proxy"]`:                                        false,
+		`proxy: "http://proxy", no_proxy: ["http://s3.test"]`:                       false,
+		`no_proxy: [corp.test]`:                                                     false,
+	} {
+		_, err := Parse("file", []byte("api_version: ciao/v1\nname: a\nscheduler: {addresses: ['a:1']}\nnetwork: {underlay: eth0, "+keys+"}\n"))
+		if valid != (err == nil) || err != nil && strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v", keys, err)
+		}
+	}
+}

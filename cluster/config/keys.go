@@ -141,6 +141,10 @@ type Network struct {
 	Blocked []string `yaml:"blocked"`
 	// private ranges that tenants may reach although Underlay is a point-to-point link
 	Allowed []string `yaml:"allowed,omitempty"`
+	// URL of the proxy for HTTPS to servers outside the cluster; it may contain a password
+	Proxy string `yaml:"proxy,omitempty"`
+	// domains, addresses and prefixes that are reached without Proxy
+	NoProxy []string `yaml:"no_proxy,omitempty"`
 	// the node has an address of its own, and the launcher connects from the node's namespace, so
 	// that nodes on one machine meet only on the underlay
 	Isolated bool `yaml:"isolated"`

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -118,6 +119,30 @@ func (c *Cluster) validateAddresses(problems *cluster.Problems) {
 	}
 	checkPrefixes("network.blocked", c.Network.Blocked, problems)
 	checkPrefixes("network.allowed", c.Network.Allowed, problems)
+	c.Network.validateProxy(problems)
+}
+
+func (n Network) validateProxy(problems *cluster.Problems) {
+	// The message does not repeat the URL, which may contain a password.
+	problems.AddIf(n.Proxy != "" && !validProxy(n.Proxy), "network.proxy",
+		"must be http://[USER:PASSWORD@]HOST[:PORT], or the same with https; percent-encode special characters in the password")
+	problems.AddIf(n.Proxy == "" && len(n.NoProxy) > 0, "network.no_proxy", "has no effect without network.proxy; set that, or remove this")
+	for i, entry := range n.NoProxy {
+		_, noAddress := netip.ParseAddr(entry)
+		_, noPrefix := netip.ParsePrefix(entry)
+		domain := strings.TrimPrefix(strings.TrimPrefix(entry, "*."), ".")
+		problems.AddIf(noAddress != nil && noPrefix != nil && !cluster.ValidHostname(domain),
+			fmt.Sprintf("network.no_proxy[%d]", i), "must be one domain, address or prefix, such as example.org or 10.0.0.0/8")
+	}
+}
+
+func validProxy(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || len(u.Path) > 1 || strings.ContainsAny(text, "?#") {
+		return false
+	}
+	port, err := strconv.ParseUint(u.Port(), 10, 16)
+	return u.Port() == "" || err == nil && port > 0
 }
 
 func checkPrefixes(key string, prefixes []string, problems *cluster.Problems) {
