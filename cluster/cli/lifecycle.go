@@ -14,11 +14,19 @@ import (
 )
 
 func (s *session) start() *cli.Command {
-	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Ready, (*client.Client).StartInstance)
+	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Ready, startNamed)
 	start.Usage = "Start instances, or a run of a job"
 	start.Subcommands = append(start.Subcommands, s.startJob(),
 		s.host.ControllerCommand("start", "Start this machine's controller, and wait until it answers"))
 	return start
+}
+
+// startNamed starts an instance without its lost data only if the user has named it.
+func startNamed(c *client.Client, ctx context.Context, ref string) (api.Instance, error) {
+	if ctx.Value(selectedByLabel{}) != nil {
+		return c.StartInstanceWithData(ctx, ref)
+	}
+	return c.StartInstance(ctx, ref)
 }
 
 func (s *session) stop() *cli.Command {
@@ -63,7 +71,7 @@ func (s *session) restart() *cli.Command {
 		if err != nil {
 			return also(problem, err)
 		}
-		starting, err := eachInstance(ctx, c, namesOf(stopped, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstance)
+		starting, err := eachInstance(ctx, c, namesOf(stopped, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstanceWithData)
 		problem = also(problem, err)
 		started, err := wait.until(ctx, c, streams, "active", starting, client.Ready)
 		if err != nil {

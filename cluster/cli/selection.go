@@ -18,6 +18,7 @@ func (s *session) byLabel(verb, usage string, flags []cli.Flag, do action) *cli.
 	flag := terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "all instances with the label `KEY=VALUE`; may be repeated"}, &labels)
 	command := s.each(verb, usage, append(flags, flag), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
 		if len(labels) > 0 {
+			ctx = context.WithValue(ctx, selectedByLabel{}, true)
 			if args, err = labelled(ctx, c, labels, streams); err != nil {
 				return err
 			}
@@ -39,6 +40,9 @@ func (s *session) byLabel(verb, usage string, flags []cli.Flag, do action) *cli.
 	}
 	return command
 }
+
+// selectedByLabel is a context key. It is set if the user has not named the instances.
+type selectedByLabel struct{}
 
 // labelled returns the ids of the instances that have all the labels. To select none is an
 // error, as is to select those of several tenants.

@@ -143,7 +143,7 @@ func startAgain(ctx context.Context, c *client.Client, existing []api.Instance, 
 	if _, err := wait.until(ctx, c, streams, "stopped", stopping, client.Inactive); err != nil {
 		return nil, err
 	}
-	return eachInstance(ctx, c, namesOf(existing, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstance)
+	return eachInstance(ctx, c, namesOf(existing, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstanceWithData)
 }
 
 // usedNode is what a tenant knows of a node. The fields are named as in api.Node.

@@ -20,6 +20,9 @@ func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match
 		if err := state.PutEvent(tx, recovery.EmptyStartEvent(tx, *i)); err != nil {
 			return err
 		}
+		if state.IsHeld(*i) {
+			state.RenewLineages(i)
+		}
 		// An instance that was stopped mid-update has the new revision, but not its volumes yet.
 		interrupted := i.State == cluster.Stopped && !i.Member.Trial.IsZero() && !i.Member.Restarting
 		generation := i.Generation

@@ -34,7 +34,7 @@ type instanceVerb struct {
 }
 
 var instanceVerbs = map[string]instanceVerb{
-	"start":   {"Start", "start-instance", "starting", "Those that are not running are started.", forEach((*client.Client).StartInstance)},
+	"start":   {"Start", "start-instance", "starting", "Those that are not running are started.", forEach((*client.Client).StartInstanceWithData)},
 	"stop":    {"Stop", "stop-instance", "stopping", "They keep their names, addresses and disks.", forEach((*client.Client).StopInstance)},
 	"restart": {"Restart", "stop-instance", "starting again", "Each is stopped, and then started again.", restart},
 	"delete":  {"Delete", "delete-instance", "being deleted", "Logs and all files outside volumes are deleted too.", deleteInstances},
@@ -197,6 +197,6 @@ func restart(ctx context.Context, c *client.Client, ids []string) ([]api.Instanc
 		if err != nil {
 			return stopping, err
 		}
-		return c.StartInstance(ctx, id)
+		return c.StartInstanceWithData(ctx, id)
 	})(ctx, c, ids)
 }

@@ -25,7 +25,7 @@ func Volume(v cluster.Volume, facts VolumeFacts) *cluster.Concern {
 	case v.Restoring != "": // the restore is judged instead
 		return nil
 	case v.State == cluster.VolumeLost:
-		return about(cluster.Error, cluster.CauseLost, "it is lost", "Restore it from a backup, or delete it")
+		return concern(cluster.Error, cluster.CauseLost, "it is lost", v.Reason, time.Time{}, Recovery("volume", ref, Copies{}))
 	case v.State == cluster.VolumeFailed:
 		return about(cluster.Error, cluster.CauseFailed, "it could not be created", "Remove the cause, delete it, and create it again")
 	case facts.NodeMissing:

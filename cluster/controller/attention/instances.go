@@ -84,6 +84,8 @@ func Examine(i cluster.Instance) *Finding {
 		return warn(cluster.CauseImpaired)
 	case i.Ready() && i.Restarts >= CrashLoop:
 		return &Finding{Severity: cluster.Warning, Cause: cluster.CauseCrashLoop, until: changed.Add(probation)}
+	case i.Ready() && i.LeftData != nil && !i.LeftData.Lost.IsZero():
+		return &Finding{Severity: cluster.Warning, Cause: cluster.CauseLost, until: i.LeftData.Lost.Add(emptyNotice)}
 	case i.Ready():
 		return nil
 	case i.State == cluster.Pending && len(i.Refusals) > 0:
@@ -167,10 +169,11 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 	case cluster.CauseRestore:
 		summary, detail, next = "waits for a restore that has failed", "", step("Remove the cause, and retry the restore", "show", "instance", i.Name)
 	case cluster.CauseLost:
-		summary, next = "has lost data with its node", step("Restore it from a backup", "show", "instance", i.Name)
-		next.Command, next.View = "ciao list backups", cluster.ViewData
+		summary, next = "has lost data with its node", Recovery("instance", i.Name, Copies{})
 		if i.State == cluster.Pending { // the scheduler's reason only says that the node is gone
 			detail = ""
+		} else if i.State == cluster.Active {
+			summary, detail = "has started empty", "its data was lost with its node"
 		}
 	default: // also the causes of newer nodes
 		summary, next = "cannot start", explain("Remove the cause, and start it again")

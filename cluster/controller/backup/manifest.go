@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
@@ -70,6 +71,13 @@ func (in *importer) id(id string) string {
 	return uuid.NewSHA1(uuid.NameSpaceOID, []byte(in.tenant+"/"+id)).String()
 }
 
+// lineage only bounds a lineage, which has no meaning outside its tenant.
+func (in *importer) lineage(lineage string) string {
+	const longest = 10 << 10 // two paths and an id
+	in.AddIf(len(lineage) > longest, "lineage", "is too long")
+	return lineage
+}
+
 func (in *importer) name(at, name string) {
 	in.AddIf(!cluster.ValidName(name) || cluster.ValidID(name), at, "%.70q is not a name", name)
 }
@@ -93,6 +101,11 @@ func (in *importer) instance(i cluster.Instance) *cluster.Instance {
 		Labels:  i.Labels,
 		Network: i.Network,
 		DNSName: i.DNSName,
+	}
+	kept.Lineages = cluster.OwnLineages{Base: in.lineage(cmp.Or(i.Lineages.Base, i.ID)), Parts: i.Lineages.Parts}
+	in.AddIf(len(i.Lineages.Parts) > state.MaxOwnLineages, at+"lineages", "are too many")
+	for target, lineage := range i.Lineages.Parts {
+		in.lineage(target + lineage)
 	}
 	if i.Service != "" {
 		kept.Service = in.id(i.Service)
@@ -118,6 +131,7 @@ func (in *importer) volume(at string, v cluster.Volume, i *cluster.Instance) clu
 		Made:      v.Made,
 		Ephemeral: v.Ephemeral,
 		NoBackup:  v.NoBackup,
+		Lineage:   in.lineage(v.LineageID()),
 	}
 	if i == nil {
 		return kept

@@ -2,12 +2,12 @@ package backup
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/schedule"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -81,24 +81,16 @@ func (m *Manager) Health() (h Health) {
 
 // BackedUp returns the time of a volume's newest backup in an undamaged repository, or the zero
 // time.
-func (m *Manager) BackedUp(v cluster.Volume) (newest time.Time) {
-	for b := range usableBackups(m.Store.Latest(), v) {
-		newest = latest(newest, b.Taken)
-	}
-	return newest
+func (m *Manager) BackedUp(v cluster.Volume) time.Time {
+	newest, _ := undamaged(m.Store.Latest()).Of(subject.VolumeTarget(v)) // zero without one
+	return newest.Taken
 }
 
-func usableBackups(r store.Reader, v cluster.Volume) iter.Seq[cluster.Backup] {
-	return func(yield func(cluster.Backup) bool) {
-		for b := range state.Backups.By(r, state.ByOriginal, v.ID) {
-			if b.State != cluster.CopyReady || b.Tenant != v.Tenant || !containsVolume(b, v.ID) {
-				continue
-			}
-			if repository, _ := state.Repositories.Get(r, b.Repository); repository.Damage == "" && !yield(b) {
-				return
-			}
-		}
-	}
+func undamaged(r store.Reader) subject.Backups {
+	return subject.Backups{Store: r, Only: func(b cluster.Backup) bool {
+		repository := state.Repositories.Peek(r, b.Repository)
+		return repository == nil || repository.Damage == ""
+	}}
 }
 
 // LastScheduledRun returns the start of the last finished run that covered all of a tenant's data,
@@ -114,10 +106,10 @@ func LastScheduledRun(r store.Reader, tenant string) (started time.Time) {
 	return started
 }
 
-// Unprotected reports whether runs include a volume, and it has no backup in an undamaged
-// repository.
+// Unprotected reports whether runs include a volume, and recovery would find no backup of it in an
+// undamaged repository.
 func Unprotected(r store.Reader, v cluster.Volume) bool {
-	for range usableBackups(r, v) {
+	if _, err := undamaged(r).OfVolume(v); err == nil {
 		return false
 	}
 	users := inventory{instances: map[string]cluster.Instance{}}

@@ -196,6 +196,7 @@ func (u *undeletion) volumeInCeph(result *Result) error {
 		v.Name, v.Owner, v.Directory, v.Service, v.Project, v.LastMounts = result.Name, "", "", "", "", nil
 	}
 	v.State, v.Reason, v.Token, result.ID = cluster.VolumeAvailable, "", state.NextToken(v), v.ID
+	v.Lineage = subject.FreeLineage(u.tx, v.Tenant, v.LineageID())
 	event := cluster.Event{Severity: cluster.Info, Tenant: v.Tenant, Reason: "Restored", Message: "Volume " + state.VolumeName(v) + " was undeleted."}
 	if err := cmp.Or(u.site.CheckVolume(v), state.Volumes.Add(u.tx, v)); err != nil {
 		return err

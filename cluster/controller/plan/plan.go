@@ -232,7 +232,7 @@ func (p planning) prune() {
 func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
 	var discarded []string
 	for i := range instances {
-		if data := state.DataOutsideVolumes(i); data != "" {
+		if data := state.DataAtStake(i); data != "" {
 			discarded = append(discarded, "the "+data+" of instance "+i.Name)
 		}
 	}

@@ -30,13 +30,10 @@ func (keep retention) disposal(kept bool) payload.Disposal {
 // ofStray returns the retention of a volume that a node should not have. If a lost node returns
 // with it, no user has asked to delete it, and it may be newer than its replacement.
 func (keep retention) ofStray(v cluster.Volume, node string) retention {
-	switch {
-	case !superseded(v, node):
+	if !superseded(v, node) {
 		return keep
-	case v.Restoring != "":
-		return max(keep, retention(copies.KeepUnreplaced))
 	}
-	return max(keep, retention(cluster.DefaultKeepDeleted))
+	return max(keep, retention(copies.KeepUnreplaced))
 }
 
 // ofCopy returns the retention of a node's copy of an instance's own data. A backup does not
@@ -159,6 +156,9 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 	}
 	d := cluster.Deletion{ID: kept.Deletion, Tenant: i.Tenant, Node: node, Subject: cluster.Subject{Instance: &i}}
 	d.Superseded = err == nil && (i.Node != node || supersededByRestore(tx, i, node))
+	if left := i.LeftData; d.Superseded && left != nil && left.Node == node {
+		i.Lineages = left.Lineages
+	}
 	for _, m := range state.MountsOf(tx, i.ID) {
 		m.Volume.SetMounts([]cluster.VolumeMount{{Instance: i.ID, Place: m.Place}})
 		m.Volume.LastMounts = nil

@@ -28,6 +28,9 @@ func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 		if v.Made && !(found && state.Reproducible(tx, v)) {
 			continue
 		}
+		if ran {
+			err = errors.Join(err, state.FillVolume(tx, &v, before))
+		}
 		v.Made = ran
 		switch {
 		case found && !v.Shared():

@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/move"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -56,7 +57,7 @@ type loss struct {
 	db      store.Store
 	node    string // id; empty for disks that Ceph has lost
 	restore bool
-	parent  string // see LatestBackup
+	parent  string // see backupOf
 	report  Report
 }
 
@@ -222,7 +223,7 @@ func (s *step) loseVolume(id string) error {
 	case s.restore && s.recreatable(v):
 		v.State, v.Reason, v.Node, v.Made, v.Revision = cluster.VolumeAttached, "", "", false, 0
 	case state.Losable(v):
-		return state.LoseVolume(s.tx, v, s.name)
+		return errors.Join(s.pin(subject.VolumeTarget(v)), state.LoseVolume(s.tx, v, s.name))
 	case !v.Stays() && v.State == cluster.VolumeAttached: // never used, so any node can create it
 		v.Node = ""
 	default:
@@ -244,7 +245,16 @@ func (s *step) freeInstance(id string) error {
 	}
 	reason, data := "node "+s.name+" was lost", state.DataOutsideVolumes(i)
 	event := state.DiscardEvent(i, reason)
+	if i.ImageVolumes == cluster.CoveredImageVolumes && !awaitsCopy(s.tx, i) { // only volumes were in use
+		data = ""
+	}
+	lineages := i.Lineages
 	state.LeaveNode(&i)
+	if i.Lineages = lineages; data != "" { // it may get that data back
+		if err := s.pin(subject.Target{Instance: &i}); err != nil {
+			return err
+		}
+	}
 	switch volume := lostVolume(s.tx, i.ID, s.node); {
 	case state.Ended(i.State) || i.State == cluster.Deleting:
 	case i.Spec.OnExit == cluster.RunOnce: // it may have finished, so its job must not retry it
@@ -268,8 +278,14 @@ func (s *step) freeInstance(id string) error {
 		}
 	} else if _, found := ownBackup(s.tx, i); found {
 		return s.holdForRestore(i)
+	} else if data != "" && i.Restoring == "" {
+		err = s.startEmpty(i, data)
 	}
-	return state.PutEvent(s.tx, event)
+	return errors.Join(err, state.PutEvent(s.tx, event))
+}
+
+func awaitsCopy(r store.Reader, i cluster.Instance) bool {
+	return slices.ContainsFunc(state.MountsOf(r, i.ID), func(m state.Mount) bool { return state.AwaitsCopy(m.Volume, i) })
 }
 
 // lostVolume names a volume of an instance that is lost, or has its data on a lost node; empty if

@@ -3,7 +3,6 @@ package recovery
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -19,20 +18,32 @@ func ownBackup(r store.Reader, i cluster.Instance) (subject.Copy, bool) {
 	if i.Desired == cluster.WantDeleted || i.Retired || i.Job != "" || i.Restoring != "" || subject.OptedOut(i) {
 		return subject.Copy{}, false
 	}
-	b, found := LatestBackup(r, i.Tenant, i.ID, "")
-	if !found {
-		return b, false
-	}
-	uncovered := ownParts(r, i.ID)
-	return b, slices.ContainsFunc(b.Parts, func(p cluster.Part) bool { return p.Role != cluster.PartVariables && uncovered(p) })
+	b, err := backupOf(r, subject.Target{Instance: &i}, "")
+	return b, !errors.Is(err, subject.ErrNoCopy) && !i.Spec.BootsFromVolume()
 }
 
 // holdForRestore keeps an instance from starting empty, which would also make its next backup an
 // empty one.
 func (s *step) holdForRestore(i cluster.Instance) error {
 	s.giveUp("the data of instance "+i.Name, i.Tenant, errNotRequested)
-	const reason = "its data was lost with node %s; `ciao rollback instance %s --to latest` restores it, and `ciao start instance %[2]s` starts it empty"
-	return s.stop(i, fmt.Sprintf(reason, s.name, i.Name))
+	remedy := "`ciao rollback instance " + i.Name + " --to latest` restores it"
+	if _, err := backupOf(s.tx, subject.Target{Instance: &i}, ""); err != nil {
+		remedy = "`ciao list backups` shows its backups, none of which has all of it"
+	}
+	return s.stop(i, fmt.Sprintf("its data was lost with node %s; %s, and `ciao start instance %s` starts it empty", s.name, remedy, i.Name))
+}
+
+// startEmpty lets an instance go on without data that has no backup, and reports that.
+func (s *step) startEmpty(i cluster.Instance, data string) error {
+	cause := subject.ErrNoCopy
+	if subject.OptedOut(i) {
+		cause = errLeftOut
+	}
+	s.giveUp("the "+data+" of instance "+i.Name, i.Tenant,
+		fmt.Errorf("%w; the instance starts empty, and if the node returns, `ciao undelete instance %s --replace` brings the data back", cause, i.Name))
+	i.LeftData = &cluster.LeftData{Node: s.node, Lineages: i.Lineages, Lost: s.now}
+	state.RenewLineages(&i)
+	return state.Instances.Put(s.tx, i)
 }
 
 // stop holds an instance that has lost its own data, and tells its tenant.
@@ -52,6 +63,6 @@ func EmptyStartEvent(r store.Reader, i cluster.Instance) cluster.Event {
 	if !found {
 		return cluster.Event{}
 	}
-	const message = "Instance %s starts without its lost data, which is in %s. Its next backup becomes `latest`, and retention may then delete that one."
+	const message = "Instance %s starts without its lost data, which is in %s. That backup is kept until you restore or delete it, but `latest` will mean the new data."
 	return state.InstanceEvent(i, cluster.Warning, "StartedEmpty", fmt.Sprintf(message, i.Name, b.Title))
 }

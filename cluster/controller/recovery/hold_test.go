@@ -22,7 +22,7 @@ func TestPlainAbandonStartsNothingEmptyThatHasABackup(t *testing.T) {
 	}
 	w.backUp(6, &shared, nil, func(b *cluster.Backup) { b.Parts[0].Role = cluster.PartVariables })
 
-	if got := w.abandon(false).Unrestored; len(got) != 5 || !strings.Contains(strings.Join(got, "\n"), "instance db of tenant blue: it has a backup") {
+	if got := w.abandon(false).Unrestored; len(got) != 7 || !strings.Contains(strings.Join(got, "\n"), "instance db of tenant blue: it has a backup") {
 		t.Errorf("unrestored: %q", got)
 	}
 	w.expect(map[string]string{

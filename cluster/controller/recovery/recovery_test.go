@@ -161,7 +161,7 @@ func TestLostNodeIsRolledBackToTheLatestBackups(t *testing.T) {
 		t.Errorf("got %+v", report)
 	}
 	want := map[string]string{
-		"db": "pending from at-2", "data": "attached from at-3", "cache": "attached", "web": "pending",
+		"db": "pending from at-2", "data": "attached from at-2", "cache": "attached", "web": "pending",
 		"guest": "pending from at-6", "asleep": "stopped from at-7", "loose": "available from at-8",
 	}
 	w.expect(want)

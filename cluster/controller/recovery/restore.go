@@ -17,49 +17,17 @@ import (
 // refusedError fails the transaction of a restore that cannot begin.
 type refusedError struct{ error }
 
-var (
-	errNoBackup = errors.New("it has no backup")
-	errLeftOut  = errors.New("it has `backup: false`, so any backup of it is outdated; `ciao rollback` can restore one")
-)
+var errLeftOut = errors.New("it has `backup: false`, so any backup of it is outdated; `ciao rollback` can restore one")
 
-// LatestBackup returns the [subject.Newest] ready backup of a volume, or of an instance's own data.
-// It matches only by id, because a deleted volume of the same name had different data. If parent is
-// the id of a cluster repository, its backups are preferred, because a tenant may have deleted the
-// others since the archive was saved.
-func LatestBackup(r store.Reader, tenant, id, parent string) (latest subject.Copy, found bool) {
-	var all, preferred []subject.Copy
-	for b := range state.Backups.By(r, state.ByOriginal, id) {
-		own := b.Subject.Instance != nil && b.Subject.Instance.ID == id
-		contains := slices.ContainsFunc(b.Parts, func(p cluster.Part) bool {
-			return p.Role == cluster.PartVolume && p.Volume == id || p.Role != cluster.PartVolume && own
-		})
-		if b.State != cluster.CopyReady || b.Tenant != tenant || !contains {
-			continue
-		}
-		if all = append(all, subject.FromBackup(b)); parent == "" {
-			continue
-		}
-		if repository, _ := state.Repositories.Get(r, b.Repository); repository.Parent == parent {
-			preferred = append(preferred, subject.FromBackup(b))
-		}
-	}
-	if len(preferred) > 0 {
-		all = preferred
-	}
-	return subject.Newest(r, all)
-}
-
-// rollBack starts restoring a target from the latest backup of a volume or instance, using the
-// parts that wanted accepts. If it cannot, it returns the cause and changes nothing.
-func (s *step) rollBack(tenant, id string, target subject.Target, wanted func(cluster.Part) bool) (cause, err error) {
-	source, found := LatestBackup(s.tx, tenant, id, s.parent)
-	if !found || s.refusal != nil {
-		return cmp.Or(s.refusal, errNoBackup), nil
+// rollBack starts restoring a target from a backup. If an earlier attempt was refused, it returns
+// that cause and changes nothing.
+func (s *step) rollBack(target subject.Target, source subject.Copy) (cause, err error) {
+	if s.refusal != nil {
+		return s.refusal, nil
 	}
 	if _, err = state.Backups.Get(s.tx, source.Source.Backup); err != nil { // protects it
 		return nil, err
 	}
-	source.Parts = slices.DeleteFunc(slices.Clone(source.Parts), func(p cluster.Part) bool { return !wanted(p) })
 	r, err := subject.Rollback(s.tx, target, source, subject.RollbackOptions{Discard: true})
 	if err != nil {
 		return nil, refusedError{fmt.Errorf("%s cannot be restored: %w", source.Title, err)}
@@ -102,9 +70,11 @@ func (s *step) restoreVolume(id string) error {
 	if err != nil || v.Node != s.node || v.State != cluster.VolumeLost {
 		return nil
 	}
-	cause := errLeftOut
-	if !v.NoBackup && !subject.UsersOptedOut(v, s.instance) {
-		if cause, err = s.rollBack(v.Tenant, id, subject.VolumeTarget(v), func(p cluster.Part) bool { return p.Volume == id }); err != nil {
+	source, cause := backupOf(s.tx, subject.VolumeTarget(v), s.parent)
+	if v.NoBackup || subject.UsersOptedOut(v, s.instance) {
+		cause = errLeftOut
+	} else if cause == nil {
+		if cause, err = s.rollBack(subject.VolumeTarget(v), source); err != nil {
 			return err
 		}
 	}
@@ -138,33 +108,30 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 	if i.Desired == cluster.WantDeleted || i.Retired || i.Job != "" || s.resumes(i.Restoring) {
 		return nil
 	}
-	uncovered := ownParts(s.tx, i.ID)
-	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.parent)
-	cause := errNoBackup
+	target := subject.InstanceTarget(s.tx, i)
+	source, cause := backupOf(s.tx, subject.Target{Instance: &i}, s.parent)
 	switch {
-	case found && subject.OptedOut(i) && slices.ContainsFunc(b.Parts, uncovered):
+	case errors.Is(cause, subject.ErrNoCopy) && data == "":
+		return nil
+	case errors.Is(cause, subject.ErrNoCopy):
+	case subject.OptedOut(i):
 		cause = errLeftOut
-	case found && slices.ContainsFunc(b.Parts, uncovered):
+	case cause == nil:
+		// Volumes are restored separately, except new ones that were to be filled from a VOLUME.
+		source.Parts = slices.DeleteFunc(slices.Clone(source.Parts), func(p cluster.Part) bool { return !target.Owns(source, p) && !isVariables(p) })
+		target.Volumes = slices.DeleteFunc(target.Volumes, func(v cluster.Volume) bool { return v.Made })
 		var err error
-		if cause, err = s.rollBack(i.Tenant, i.ID, subject.Target{Instance: &i}, uncovered); cause == nil {
+		if cause, err = s.rollBack(target, source); cause == nil {
 			return cmp.Or(err, s.failWithoutVolume(i.ID))
 		}
-	case data == "", i.Kind == cluster.KindContainer && found: // volumes cover its directories now
-		return nil
 	}
 	data = "the " + cmp.Or(data, "data")
 	s.giveUp(data+" of instance "+i.Name, i.Tenant, cause)
 	reason := fmt.Sprintf("%s was lost with node %s, and %v; `ciao start instance %s` starts it without that data", data, s.name, cause, i.Name)
-	return s.stop(i, reason)
-}
-
-// ownParts returns a filter for the parts of an instance's own data that no volume covers now.
-func ownParts(r store.Reader, instance string) func(cluster.Part) bool {
-	mounts := state.MountsOf(r, instance)
-	return func(p cluster.Part) bool {
-		covers := func(m state.Mount) bool { return p.Target != "" && m.Place.Target == p.Target }
-		return p.Role != cluster.PartVolume && !slices.ContainsFunc(mounts, covers)
+	if !errors.Is(cause, subject.ErrNoCopy) {
+		reason = fmt.Sprintf("%s was lost with node %s, and is not restored; see `ciao list backups`: %v", data, s.name, cause)
 	}
+	return s.stop(i, reason)
 }
 
 // stranded lists the instances that an earlier Abandon released, and that still wait for a lost
@@ -174,7 +141,8 @@ func (l *loss) stranded(r store.Reader) (ids []string) {
 		if !subject.IsHeld(i) {
 			continue
 		}
-		if b, found := ownBackup(r, i); found && cmp.Or(subject.InterruptedOn(i), b.Subject.Instance.Node) == l.node {
+		left := cmp.Or(i.LeftData, &cluster.LeftData{}) // release 0.4 did not record it
+		if b, found := ownBackup(r, i); found && cmp.Or(left.Node, subject.InterruptedOn(i), b.Subject.Instance.Node) == l.node {
 			ids = append(ids, i.ID)
 		}
 	}

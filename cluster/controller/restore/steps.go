@@ -55,7 +55,7 @@ func turn(r *cluster.Restore, i *cluster.Instance, how action) {
 	switch {
 	case how == stop && i.Desired == cluster.WantActive:
 		i.Desired, r.Resume = cluster.WantStopped, append(r.Resume, i.ID)
-	case how == resume && i.Desired == cluster.WantStopped && state.Ended(i.State) && !i.Retired && !i.Member.Kept && !i.Member.Restarting:
+	case how == resume && i.Desired == cluster.WantStopped && state.Ended(i.State) && !i.Retired && !i.Member.Kept && !i.Member.Restarting && !state.IsHeld(*i):
 		state.Restart(i, time.Now().UTC())
 	}
 }
@@ -147,11 +147,15 @@ func (s *situation) succeed(tx store.Tx, warnings []string) error {
 		s.changeVolumes(tx, func(v *cluster.Volume) { v.Restoring, v.Made = "", true }),
 		changeInstance(tx, r.Instance, func(i *cluster.Instance) {
 			i.Restoring, i.Node, i.Bound = "", r.Node, true
+			if left := i.LeftData; left != nil {
+				i.LeftData = &cluster.LeftData{Node: left.Node, Lineages: left.Lineages}
+			}
 			if i.Kind == cluster.KindContainer {
 				i.ImageVolumes = cluster.HasImageVolumes
 			}
 		}),
 		s.tell(tx, cluster.Info, "Restored", "has finished."),
+		subject.Inherit(tx, *r),
 		subject.Consume(tx, *r),
 		state.Restores.Put(tx, *r))
 }

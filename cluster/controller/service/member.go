@@ -58,7 +58,7 @@ func (m *member) excused() bool {
 
 // data names what its deletion would discard; empty if nothing.
 func (m *member) data() string {
-	if what := state.DataOutsideVolumes(m.Instance); what != "" {
+	if what := state.DataAtStake(m.Instance); what != "" {
 		return fmt.Sprintf("the %s of %s", what, m.Name)
 	}
 	return ""
@@ -66,7 +66,7 @@ func (m *member) data() string {
 
 // protected reports whether only a user may have it deleted.
 func (m *member) protected() bool {
-	return (m.Member.Served || m.restored || m.good()) && m.data() != ""
+	return (m.Member.Served || m.restored || state.IsHeld(m.Instance) || m.good()) && m.data() != ""
 }
 
 // lostTo reports whether a service creates another instance in its place. By default it does not do

@@ -28,24 +28,35 @@ type Copy struct {
 	Taken   time.Time
 
 	state      cluster.CopyState
-	arriving   string // of a snapshot
-	repository string // of a backup
-	warning    string // why Newest chose it over a newer copy
+	arriving   string   // of a snapshot
+	repository string   // of a backup
+	run        uint64   // of a backup
+	damaged    bool     // it is in a damaged repository
+	warnings   []string // why it was chosen over newer copies
 }
 
 // FromSnapshot returns a snapshot as a Copy.
 func FromSnapshot(s cluster.Snapshot) Copy {
-	return Copy{cluster.RestoreSource{Snapshot: s.ID}, s.Tenant, "snapshot " + s.Name, s.Node, s.Subject, s.Parts, s.Taken, s.State, s.Arriving, "", ""}
+	return Copy{
+		Source: cluster.RestoreSource{Snapshot: s.ID}, Tenant: s.Tenant, Title: "snapshot " + s.Name, Node: s.Node,
+		Subject: s.Subject, Parts: s.Parts, Taken: s.Taken, state: s.State, arriving: s.Arriving,
+	}
 }
 
 // FromBackup returns a backup as a Copy.
 func FromBackup(b cluster.Backup) Copy {
-	return Copy{cluster.RestoreSource{Backup: b.ID}, b.Tenant, "backup " + b.Name, "", b.Subject, b.Parts, b.Taken, b.State, "", b.Repository, ""}
+	return Copy{
+		Source: cluster.RestoreSource{Backup: b.ID}, Tenant: b.Tenant, Title: "backup " + b.Name,
+		Subject: b.Subject, Parts: b.Parts, Taken: b.Taken, state: b.State, repository: b.Repository, run: b.Run,
+	}
 }
 
 // FromDeletion returns a deletion as a Copy.
 func FromDeletion(d cluster.Deletion) Copy {
-	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + Title(d.Subject), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady, "", "", ""}
+	c := Copy{
+		Source: cluster.RestoreSource{Deletion: d.ID}, Tenant: d.Tenant, Title: "deleted " + Title(d.Subject), Node: d.Node,
+		Subject: d.Subject, Parts: d.Parts, Taken: d.Deleted, state: cluster.CopyReady,
+	}
 	if d.Purging {
 		c.state = cluster.CopyDeleting
 	}
@@ -243,7 +254,7 @@ func (c Copy) checkBeside(volumes []cluster.Volume) error {
 // begin stores a restore of the copy, with an event.
 func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Restore, error) {
 	r.Tenant, r.Source, r.From, r.Target = c.Tenant, c.Source, c.Title, target
-	for _, warning := range []string{c.warning, c.damage(tx)} {
+	for _, warning := range append(slices.Clip(c.warnings), c.damage(tx)) {
 		if warning != "" && !slices.Contains(r.Warnings, warning) { // a retry inherits warnings
 			r.Warnings = append(slices.Clip(r.Warnings), warning)
 		}

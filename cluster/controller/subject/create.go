@@ -63,6 +63,9 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 		Ephemeral: ephemeral,
 		Created:   time.Now().UTC(),
 	}
+	if c.Source.Deletion != "" {
+		v.Lineage = FreeLineage(tx, c.Tenant, c.Subject.LineageOf(part))
+	}
 	for _, old := range c.Subject.Volumes {
 		if old.ID == part.Volume && c.Source.Deletion != "" {
 			v.Growing = old.Growing // the disk returns by a rename, with the size that it had
@@ -336,6 +339,11 @@ func (b *builder) admit() (cluster.Instance, error) {
 	i.Name, i.Workload, i.Network = b.name, b.workload.ID, b.old.Network
 	if !b.clone && b.old.Service == "" && b.old.Job == "" {
 		i.Labels, i.DNSName = b.old.Labels, b.old.DNSName
+	}
+	for _, p := range b.restore.Parts {
+		if lineage := b.Subject.LineageOf(p); b.Source.Deletion != "" && isOwn(p) && lineage != "" {
+			state.SetOwnLineage(i, p, FreeLineage(b.tx, b.Tenant, lineage))
+		}
 	}
 	batch, err := state.Admit(b.tx, template)
 	if err != nil {

@@ -64,8 +64,8 @@ func GiveAwaited(tx store.Tx, tenant, name string) error {
 	}
 	r, _ := InstanceTarget(tx, i).match(FromDeletion(d))
 	r.Warnings = slices.DeleteFunc(r.Warnings, func(string) bool { return len(r.Parts) == len(d.Parts) }) // they concern only its volumes
-	_, err = FromDeletion(d).begin(tx, r, "instance "+name)
-	return err
+	r, err = FromDeletion(d).begin(tx, r, "instance "+name)
+	return cmp.Or(err, Inherit(tx, r))
 }
 
 // Consume removes the restored parts from a successful restore's source, if that is a deletion. It

@@ -23,9 +23,7 @@ func Hold(i *cluster.Instance, node, reason string, now time.Time) {
 }
 
 // IsHeld reports whether an instance is still stopped by [Hold].
-func IsHeld(i cluster.Instance) bool {
-	return i.State == cluster.Stopped && i.Node == "" && i.Cause == cluster.CauseLocalData
-}
+func IsHeld(i cluster.Instance) bool { return state.IsHeld(i) }
 
 // InterruptedOn returns the lost node of a held instance that was meant to run; otherwise "".
 func InterruptedOn(i cluster.Instance) string {

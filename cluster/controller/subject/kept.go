@@ -11,8 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// KeepUnreplaced is the minimum retention of data on a lost node that returns before the data was
-// restored elsewhere. It may be the only copy.
+// KeepUnreplaced is the minimum retention of the data with which a lost node returns. It may be
+// newer than any other copy.
 const KeepUnreplaced = 30 * 24 * time.Hour
 
 // Superseded reports whether any copy that a node has of a restoring instance is stale: the

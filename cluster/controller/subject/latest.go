@@ -1,66 +1,185 @@
 package subject
 
 import (
+	"errors"
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // LatestRef is the name with which users select the result of [Latest].
 const LatestRef = "latest"
 
-// Latest returns the [Newest] of the tenant's snapshots and backups that a target can be rolled
-// back to. It skips the snapshots that rollbacks have made.
-func Latest(r store.Reader, tenant string, t Target) (Copy, error) {
-	var usable []Copy
-	consider := func(c Copy) {
-		if c.state == cluster.CopyReady && t.isOf(c) {
-			if r, err := t.match(c); err == nil && !t.awayFrom(c, r) {
-				usable = append(usable, c)
-			}
-		}
-	}
+// Latest chooses among the tenant's snapshots and backups, except the snapshots that rollbacks have
+// made. If none has the target's lineage, it returns the newest copy of a namesake.
+func Latest(r store.Reader, tenant string, t Target) (latest Copy, err error) {
+	var all, namesakes []Copy
 	for b := range state.Backups.By(r, state.ByTenant, tenant) {
-		consider(FromBackup(b))
+		all = append(all, judged(r, b))
 	}
 	for s := range state.Snapshots.By(r, state.ByTenant, tenant) {
 		if s.Restore == "" {
-			consider(FromSnapshot(s))
+			all = append(all, FromSnapshot(s))
 		}
 	}
-	latest, found := Newest(r, usable)
-	if !found {
-		return latest, fmt.Errorf("%w: %s has no snapshot or backup that is ready", cluster.ErrNotFound, t.title())
+	sortNewestFirst(all)
+	all = slices.DeleteFunc(all, func(c Copy) bool {
+		restore, err := t.match(c)
+		unusable := c.state != cluster.CopyReady || t.awayFrom(c, restore)
+		if !unusable && err == nil && len(t.piecesIn(c)) == 0 {
+			namesakes = append(namesakes, c)
+		}
+		return unusable
+	})
+	if t.Instance == nil && (t.Volumes[0].State == cluster.VolumeLost || t.Volumes[0].Restoring != "") {
+		latest, err = chooseWithCompanions(r, t.Volumes[0], func(Target) []Copy { return all })
+	} else {
+		latest, err = choose(t, all)
 	}
-	_, err := Get(r, latest.Source) // protects it
+	switch {
+	case errors.Is(err, ErrNoCopy) && len(namesakes) == 0:
+		return latest, fmt.Errorf("%w: %s has no snapshot or backup that is ready", cluster.ErrNotFound, t.title())
+	case errors.Is(err, ErrNoCopy):
+		latest = newest(namesakes)
+	case err != nil:
+		return latest, err
+	case len(namesakes) > 0 && namesakes[0].Taken.After(latest.Taken):
+		latest.passOver(namesakes[0], "which has other data of the same name")
+	}
+	_, err = Get(r, latest.Source) // protects it
 	return latest, err
 }
 
-// damageMargin is how much older a copy may be to replace a backup in a damaged repository. It is
-// short, because that backup may well be intact, and its restore fails visibly if it is not.
-const damageMargin = 15 * time.Minute
+// Backups chooses the backups from which lost data is recovered. It never matches by name, because
+// a namesake has other data. Its methods return ErrNoCopy, or ErrConflict if data that belongs
+// together was only backed up at different instants.
+type Backups struct {
+	Store store.Reader
+	Only  func(cluster.Backup) bool // nil accepts all that are ready
+}
 
-// Newest sorts copies, and returns the newest. If its repository is damaged, Newest prefers a copy
-// that is almost as recent, whose restore then has a warning.
-func Newest(r store.Reader, copies []Copy) (_ Copy, found bool) {
-	if len(copies) == 0 {
-		return Copy{}, false
+// OfVolume returns the backup of a volume that also has the other data of its writer.
+func (b Backups) OfVolume(v cluster.Volume) (Copy, error) {
+	return chooseWithCompanions(b.Store, v, b.candidates)
+}
+
+// OfOwnData returns the backup of an instance's root disk or VOLUME directories that also has its
+// volumes. UEFI variables alone do not count: a VM with its disks in Ceph must fail over.
+func (b Backups) OfOwnData(i cluster.Instance) (Copy, error) {
+	t := InstanceTarget(b.Store, i)
+	has := func(c Copy) bool {
+		return slices.ContainsFunc(c.Parts, func(p cluster.Part) bool { return t.Owns(c, p) })
 	}
-	sorting.SortStable(copies, func(a, b Copy) int { return b.Taken.Compare(a.Taken) })
-	newest := copies[0]
-	for n, c := range copies {
-		if newest.Taken.Sub(c.Taken) <= damageMargin && c.damage(r) == "" {
-			if n > 0 {
-				c.warning = fmt.Sprintf("%s is used instead of the newer %s, whose repository is damaged", c.Title, newest.Title)
-			}
-			return c, true
+	copies := b.candidates(t)
+	c, err := choose(t, copies)
+	if !slices.ContainsFunc(copies, has) || err == nil && !has(c) {
+		return Copy{}, ErrNoCopy
+	}
+	return c, err
+}
+
+// Of returns the backup of exactly the target's data.
+func (b Backups) Of(t Target) (Copy, error) { return choose(t, b.candidates(t)) }
+
+func (b Backups) candidates(t Target) (copies []Copy) {
+	var keys []string
+	for _, v := range t.Volumes {
+		keys = append(keys, state.LineageKey(v.Tenant, v.LineageID()))
+	}
+	if i := t.Instance; i != nil {
+		keys = append(keys, state.LineageKey(i.Tenant, i.OwnLineage(cluster.Part{})))
+		for _, lineage := range i.Lineages.Parts {
+			keys = append(keys, state.LineageKey(i.Tenant, lineage))
 		}
 	}
-	return newest, true
+	slices.Sort(keys)
+	seen := map[string]bool{}
+	for _, key := range slices.Compact(keys) {
+		for backup := range state.Backups.By(b.Store, state.ByLineage, key) {
+			if !seen[backup.ID] && backup.State == cluster.CopyReady && (b.Only == nil || b.Only(backup)) {
+				seen[backup.ID], copies = true, append(copies, judged(b.Store, backup))
+			}
+		}
+	}
+	return copies
+}
+
+// chooseWithCompanions chooses a volume's copy together with the data that is written beside it.
+// Lost volumes are restored one by one, and must still come from one instant.
+func chooseWithCompanions(r store.Reader, v cluster.Volume, candidates func(Target) []Copy) (Copy, error) {
+	copies := candidates(VolumeTarget(v))
+	best, err := choose(VolumeTarget(v), copies)
+	if err != nil {
+		return best, err
+	}
+	var groups []Target
+	for _, id := range writersOf(v) {
+		if i, found := state.PeekInstance(r, id); found && !Dispensable(v, i) {
+			groups = append(groups, InstanceTarget(r, i))
+		}
+	}
+	if len(groups) == 0 {
+		if group := formerGroup(r, v, copies); !copiedAtRest(group, candidates(group)) {
+			groups = append(groups, group)
+		}
+	}
+	most := 1
+	for _, group := range groups {
+		c, err := choose(group, candidates(group))
+		if err != nil {
+			return c, err
+		}
+		if pieces := group.piecesIn(c); len(pieces) > most && slices.Contains(pieces, piece(v.ID)) {
+			best, most = c, len(pieces)
+		}
+	}
+	return best, nil
+}
+
+// formerGroup returns a volume without a writer, and the others that its last writer has left, as
+// after `compose down`. copies are sorted.
+func formerGroup(r store.Reader, v cluster.Volume, copies []Copy) Target {
+	group := VolumeTarget(v)
+	for _, c := range copies {
+		if _, found := c.partWith(v.LineageID()); !found || c.Subject.Instance == nil {
+			continue
+		}
+		for _, old := range c.Subject.Volumes {
+			now, exists := survivor(r, v.Tenant, old)
+			if exists && now.ID != v.ID && now.LineageID() == old.LineageID() && !now.NoBackup && Writes(c.Subject.Instance.ID, old) && len(writersOf(now)) == 0 {
+				group.Volumes = append(group.Volumes, now)
+			}
+		}
+		break
+	}
+	return group
+}
+
+// copiedAtRest reports whether one run has made the newest copies of a group's volumes while no
+// instance could write to them, which is as good as one instant.
+func copiedAtRest(group Target, copies []Copy) bool {
+	var first Copy
+	for n, v := range group.Volumes {
+		c, err := choose(VolumeTarget(v), copies)
+		if n == 0 {
+			first = c
+		}
+		written := slices.ContainsFunc(c.Subject.Volumes, func(old cluster.Volume) bool { return len(writersOf(old)) > 0 })
+		if err == nil && (written || c.run == 0 || c.run != first.run || c.repository != first.repository) {
+			return false
+		}
+	}
+	return true
+}
+
+// judged returns a backup as a Copy that knows whether its repository is damaged.
+func judged(r store.Reader, b cluster.Backup) Copy {
+	c := FromBackup(b)
+	c.damaged = c.damage(r) != ""
+	return c
 }
 
 // damage returns a warning if the copy is in a damaged repository.

@@ -19,6 +19,7 @@ type replacement struct {
 	tx      store.Tx
 	c       Copy
 	restore cluster.Restore
+	owner   string           // the instance that gets its own data back, perhaps in a volume
 	users   []string         // instances that use the data
 	present []cluster.Volume // targets that have data to keep
 	failed  []string         // failed restores that this one supersedes
@@ -26,9 +27,12 @@ type replacement struct {
 
 func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options RollbackOptions) (cluster.Restore, error) {
 	r.Intact = true
-	p := &replacement{tx: tx, c: c, restore: r}
+	p := &replacement{tx: tx, c: c, restore: r, owner: r.Instance}
 	if t.Instance != nil {
 		p.users = []string{t.Instance.ID}
+		if !t.Instance.Bound && slices.ContainsFunc(r.Parts, func(part cluster.Part) bool { return r.Lineages[part.Volume] == t.Instance.OwnLineage(part) }) {
+			p.owner, p.restore.Intact = t.Instance.ID, false
+		}
 	}
 	for _, part := range r.Parts {
 		if !isOwn(part) {
@@ -188,6 +192,7 @@ func (p *replacement) resetLost() error {
 			}
 			_, _ = state.Volumes.Get(p.tx, v.ID) // protects it
 			v.State, v.Reason, v.Node, v.Made, v.Revision, v.Source = cluster.VolumeAttached, "", "", false, 0, ""
+			v.Lineage = uuid.NewString()
 			p.restore.Warnings = append(p.restore.Warnings, fmt.Sprintf("volume %s is lost and has no copy, so it is created anew", state.VolumeName(v)))
 			if err := state.Volumes.Put(p.tx, v); err != nil {
 				return err
@@ -217,7 +222,7 @@ func (p *replacement) stop(id string) error {
 	}
 	i, found := state.PeekInstance(p.tx, id)
 	switch {
-	case id == p.restore.Instance && IsHeld(i):
+	case id == p.owner && IsHeld(i):
 		release(&i, time.Now().UTC())
 	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil

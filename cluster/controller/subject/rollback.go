@@ -3,6 +3,7 @@ package subject
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -32,9 +33,9 @@ type RollbackOptions struct {
 
 // Rollback starts replacing a target's data with a copy of the target, or of a predecessor with its
 // name. It stops all instances that use the data; the restore starts them again. Lost volumes move
-// to another node, and failed restores of the target are superseded. A volume that is only in the
-// copy or only in the target is skipped, with a warning. After an error the transaction must be
-// aborted.
+// to another node, and failed restores of the target are superseded. A volume that is read-only,
+// only in the copy or only in the target is skipped, with a warning. After an error the transaction
+// must be aborted.
 func Rollback(tx store.Tx, t Target, c Copy, options RollbackOptions) (cluster.Restore, error) {
 	if err := c.check(); err != nil {
 		return cluster.Restore{}, err
@@ -43,7 +44,30 @@ func Rollback(tx store.Tx, t Target, c Copy, options RollbackOptions) (cluster.R
 	if err != nil {
 		return r, err
 	}
+	r.Warnings = append(r.Warnings, t.rotatedSecrets(tx, c)...)
 	return t.replace(tx, c, r, options)
+}
+
+// rotatedSecrets warns of the secrets of the data's writers that have changed since the copy.
+func (t Target) rotatedSecrets(r store.Reader, c Copy) (warnings []string) {
+	var names []string
+	if t.Instance != nil {
+		names = slices.Clone(t.Instance.Spec.Secrets)
+	} else {
+		for _, id := range writersOf(t.Volumes[0]) {
+			writer, _ := state.PeekInstance(r, id)
+			names = append(names, writer.Spec.Secrets...)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		for secret := range state.Secrets.By(r, state.ByName, c.Tenant+"/"+name) {
+			if secret.Version > 1 && secret.Changed.After(c.Taken) && len(warnings) < cluster.MaxProblems {
+				warnings = append(warnings, fmt.Sprintf("secret %s has changed since %s, so the restored data may still expect its old value", name, c.Title))
+			}
+		}
+	}
+	return warnings
 }
 
 // Retry repeats the failed restore that a target waits for, together with the target's other failed
@@ -69,10 +93,11 @@ func Retry(tx store.Tx, t Target, options RollbackOptions) (cluster.Restore, err
 	if err := c.check(); err != nil {
 		return old, err
 	}
-	var r cluster.Restore
+	r := cluster.Restore{Lineages: map[string]string{}}
 	for _, id := range ids {
 		if failed, err := state.Restores.Get(tx, id); err == nil && failed.State == cluster.CopyFailed && failed.Source == old.Source {
 			failed = Remaining(tx, failed)
+			maps.Copy(r.Lineages, failed.Lineages)
 			r.Instance, r.Parts = cmp.Or(r.Instance, failed.Instance), append(r.Parts, failed.Parts...)
 			for _, warning := range failed.Warnings {
 				if !slices.Contains(r.Warnings, warning) {
@@ -114,103 +139,4 @@ func (t Target) awayFrom(c Copy, r cluster.Restore) bool {
 		}
 		return c.local(part) && node != "" && node != c.Node
 	})
-}
-
-func sameVolume(a, b cluster.Volume) bool { return a.ID == b.ID || a.Name != "" && a.Name == b.Name }
-
-// isOf reports whether a copy is of the target, or of a predecessor with its name.
-func (t Target) isOf(c Copy) bool {
-	if old := c.Subject.Instance; t.Instance != nil {
-		return old != nil && (old.ID == t.Instance.ID || old.Name == t.Instance.Name)
-	}
-	return slices.ContainsFunc(c.Subject.Volumes, func(old cluster.Volume) bool { return sameVolume(old, t.Volumes[0]) })
-}
-
-// predecessor returns the volume of a copy that corresponds to one of the target: the same one, one
-// with its name, or an unnamed one that an earlier instance had in its place.
-func (t Target) predecessor(c Copy, v cluster.Volume) (cluster.Volume, bool) {
-	for _, alike := range []func(cluster.Volume) bool{
-		func(old cluster.Volume) bool { return old.ID == v.ID },
-		func(old cluster.Volume) bool { return sameVolume(old, v) },
-		func(old cluster.Volume) bool {
-			if t.Instance == nil || t.Instance.ID == c.Subject.Instance.ID || old.Name != "" || v.Name != "" {
-				return false
-			}
-			then, now := placeIn(old, c.Subject.Instance), placeIn(v, t.Instance)
-			kept := slices.ContainsFunc(t.Volumes, func(other cluster.Volume) bool { return other.ID == old.ID })
-			return !kept && then.Target == now.Target && (now.Target != "" || then.Number == now.Number)
-		},
-	} {
-		if at := slices.IndexFunc(c.Subject.Volumes, alike); at >= 0 {
-			return c.Subject.Volumes[at], true
-		}
-	}
-	return cluster.Volume{}, false
-}
-
-// match maps the parts of a copy to the target's volumes and own data. It is pure.
-func (t Target) match(c Copy) (r cluster.Restore, err error) {
-	if !t.isOf(c) {
-		noun := "volume"
-		if t.Instance != nil && c.Subject.Instance != nil {
-			noun = "instance"
-		}
-		return r, fmt.Errorf("%w: %s is not a copy of %s; to use its data, run `ciao create %s --from`", cluster.ErrInvalid, c.Title, t.title(), noun)
-	}
-	used := map[string]bool{}
-	for _, v := range t.Volumes {
-		old, _ := t.predecessor(c, v)
-		part, copied := c.partOf(old.ID)
-		switch {
-		case (!copied || used[old.ID]) && v.State == cluster.VolumeLost && !v.Ephemeral && !v.NoBackup:
-			return r, state.Conflictf("volume %s is lost, and %s does not hold it; restore or detach that volume first", state.VolumeName(v), c.Title)
-		case !copied || used[old.ID]:
-			if v.Made && !v.Ephemeral && v.State != cluster.VolumeLost {
-				r.Warnings = append(r.Warnings, fmt.Sprintf("volume %s is not restored, because %s does not hold it", state.VolumeName(v), c.Title))
-			}
-			continue
-		case v.Content != "" && v.Content != part.Content, !v.Storage.Keeps(part.Content):
-			return r, fmt.Errorf("%w: volume %s cannot hold the %s in %s", cluster.ErrInvalid, state.VolumeName(v), part.Content, c.Title)
-		case c.Source.Backup == "" && v.Content == "" && v.Storage == "":
-			v.Storage = part.Storage
-		case c.Source.Backup == "" && v.Shared() == c.local(part):
-			return r, fmt.Errorf("%w: volume %s and %s are in different storages; use `ciao create volume --from`", cluster.ErrInvalid, state.VolumeName(v), c.Title)
-		}
-		if least := c.leastMiB(part); least > v.SizeMiB {
-			r.Warnings = append(r.Warnings, fmt.Sprintf("volume %s grows from %d to %d MiB, the full size of its data in %s", state.VolumeName(v), v.SizeMiB, least, c.Title))
-		}
-		v.SizeMiB, used[old.ID] = max(v.SizeMiB, c.leastMiB(part)), true
-		r.Parts = append(r.Parts, into(part, v))
-	}
-	if t.Instance != nil {
-		err = t.matchOwn(c, &r, used)
-	}
-	if err == nil && len(r.Parts) == 0 {
-		err = state.Conflictf("%s holds none of the data of %s", c.Title, t.title())
-	}
-	return r, err
-}
-
-func (t Target) matchOwn(c Copy, r *cluster.Restore, used map[string]bool) error {
-	i := *t.Instance
-	own, err := c.ownParts(i.Spec)
-	for _, part := range own {
-		covering := slices.IndexFunc(t.Volumes, func(v cluster.Volume) bool { return part.Target != "" && placeIn(v, &i).Target == part.Target })
-		switch {
-		case covering >= 0:
-			r.Warnings = append(r.Warnings, fmt.Sprintf("%s is not restored, because volume %s covers it now", part.Target, state.VolumeName(t.Volumes[covering])))
-			continue
-		case part.Role == cluster.PartRootDisk && c.leastMiB(part) > RootDiskMiB(i):
-			return state.Conflictf("the root disk in %s has %d MiB; first run `ciao update instance %s --disk-mib %[2]d`", c.Title, c.leastMiB(part), i.Name)
-		case part.Role == cluster.PartRootDisk:
-			part.SizeMiB = RootDiskMiB(i)
-		}
-		r.Instance, r.Parts = i.ID, append(r.Parts, part)
-	}
-	for _, part := range c.Parts {
-		if !isOwn(part) && !used[part.Volume] {
-			r.Warnings = append(r.Warnings, fmt.Sprintf("volume %s is not restored, because the instance no longer has it", PartName(part)))
-		}
-	}
-	return err
 }

@@ -34,7 +34,7 @@ type Entry struct {
 // kinds orders entries of one severity: likely causes come before their effects.
 var kinds = []string{
 	"cluster", "controller", "node", "ingress", "subnet", "restore", "service", "route",
-	"project", "instance", "job", "external-ip", "volume", "repository", "snapshot", "move", "quota",
+	"project", "instance", "job", "external-ip", "volume", "deletion", "repository", "snapshot", "move", "quota",
 }
 
 // Machines is what only the running controller knows. Only the operator's report uses it.
@@ -200,6 +200,10 @@ func (r *reporter) addData() {
 		if c := r.volume(v, lastRuns[v.Tenant]); c != nil && (c.Cause != cluster.CauseMissing || r.scope != state.Operator) {
 			r.fold(Entry{Kind: "volume", ID: v.ID, Name: state.VolumeName(v), Tenant: v.Tenant, Project: v.Owner, Concern: c})
 		}
+	}
+	for d := range state.Deletions.List(r.Store, r.scope) {
+		_, id, name := d.Subject.Identify()
+		r.add(Entry{Kind: "deletion", ID: d.ID, Name: cmp.Or(name, id), Tenant: d.Tenant, Concern: attention.Deletion(d)})
 	}
 	for repository := range state.Repositories.List(r.Store, r.scope) {
 		r.add(Entry{Kind: "repository", ID: repository.ID, Name: repository.Name, Tenant: repository.Tenant, Concern: r.Repository(repository)})

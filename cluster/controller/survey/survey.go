@@ -26,7 +26,11 @@ type Survey struct {
 
 // Instance returns the concern of an instance, or nil. The following methods do the same.
 func (s Survey) Instance(i cluster.Instance) *cluster.Concern {
-	return attention.Instance(i, s.dataOf(i), s.Now)
+	c := attention.Instance(i, s.dataOf(i), s.Now)
+	if c != nil && c.Cause == cluster.CauseLost {
+		c.Next = s.recoveryOfInstance(i)
+	}
+	return c
 }
 
 // dataOf returns the state of an instance's own data and volumes.
@@ -155,10 +159,14 @@ func (s Survey) Volume(v cluster.Volume) *cluster.Concern {
 }
 
 func (s Survey) volume(v cluster.Volume, lastRun time.Time) *cluster.Concern {
-	return attention.Volume(v, attention.VolumeFacts{
+	c := attention.Volume(v, attention.VolumeFacts{
 		NodeMissing: s.OnMissingNode(v),
 		Unprotected: v.Created.Before(lastRun) && backup.Unprotected(s.Store, v),
 	})
+	if c != nil && c.Cause == cluster.CauseLost {
+		c.Next = s.recoveryOfVolume(v)
+	}
+	return c
 }
 
 // OnMissingNode reports whether a volume's data is on a node that does not answer.

@@ -85,9 +85,16 @@ func (p *Project) checkReachable(ctx context.Context, needed func(api.Volume) bo
 			remedy = fmt.Sprintf("`ciao compose down %s`, %s", strings.Join(namesOf(users, composeName), " "), remedy)
 		}
 		switch {
+		case v.State == cluster.VolumeLost && v.BackedUp.IsZero():
+			problems = append(problems, conflict("volume %s is lost: %s; it has no usable backup (see `ciao list backups`), so bring that node back; "+
+				"only if that is impossible, give up the data with %s", v.Name, p.withNames(ctx, v.Reason), remedy))
 		case v.State == cluster.VolumeLost:
-			problems = append(problems, conflict("volume %s is lost: %s; bring that node back, or restore a backup with `ciao rollback volume %s --to latest`; "+
-				"only if neither is possible, give up the data with %s", v.Name, p.withNames(ctx, v.Reason), v.Name, remedy))
+			restore := "ciao rollback volume " + v.Name + " --to latest"
+			if v.Attention != nil && strings.HasPrefix(v.Attention.Next.Command, "ciao list") { // the user must choose
+				restore = v.Attention.Next.Command + "` and `ciao rollback volume " + v.Name + " --to BACKUP"
+			}
+			problems = append(problems, conflict("volume %s is lost: %s; bring that node back, or restore a backup with `%s`; "+
+				"only if neither is possible, give up the data with %s", v.Name, p.withNames(ctx, v.Reason), restore, remedy))
 		case v.NodeMissing:
 			problems = append(problems, conflict("volume %s is on node %s, which does not answer; bring that node back, "+
 				"or ask an operator to run `ciao evacuate --lost --restore` on it, which restores only data that has a backup", v.Name, p.withNames(ctx, v.Node)))

@@ -1,0 +1,48 @@
+package attention
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// emptyNotice is how long an instance needs attention after it has lost data without a backup.
+const emptyNotice = 24 * time.Hour
+
+// Copies are what remains of lost data.
+type Copies struct {
+	Returned *cluster.Deletion // its node has returned with it
+	Backup   string            // the title of the backup that recovery would use
+	Mixed    bool              // it has backups, but none together with its instance's other data
+}
+
+// Recovery returns the step that gets the most of a volume's or instance's lost data back.
+func Recovery(noun, name string, copies Copies) cluster.NextStep {
+	next := step("It has no backup; only the return of its node can bring the data back", "show", noun, name)
+	if noun == "instance" {
+		next.Advice, next.View = "It has no backup; if its node returns, undelete the instance with --replace", cluster.ViewData
+	}
+	switch {
+	case copies.Returned != nil:
+		return Deletion(*copies.Returned).Next
+	case copies.Mixed:
+		next.Advice, next.Command = "No backup has all of the data from one instant; choose backups, and roll back to them by name", "ciao list backups"
+	case copies.Backup != "":
+		next.Advice, next.Command = "Restore it from "+copies.Backup, fmt.Sprintf("ciao rollback %s %s --to latest", noun, name)
+	}
+	return next
+}
+
+// Deletion decides about deleted data, which needs attention only if no user has deleted it.
+func Deletion(d cluster.Deletion) *cluster.Concern {
+	if !d.Superseded || d.Awaited {
+		return nil
+	}
+	noun, id, name := d.Subject.Identify()
+	summary := fmt.Sprintf("a lost node has returned with the data of %s %s, which may be newer than any backup; it is kept until %s",
+		noun, cmp.Or(name, id), d.Expires.Format(time.DateOnly))
+	advice := "Undelete it with --as to compare it, or with --replace to use it; purge it if you do not need it"
+	return concern(cluster.Warning, cluster.CauseReturned, summary, "", d.Deleted, step(advice, "show", "deletion", d.ID))
+}
