@@ -36,6 +36,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		Service: cases.ServiceName(i.Service), Revision: i.Revision, Job: cases.JobName(i.Job), Run: i.Run,
 		Progress: progressOf(cases.Progress(i)), LocalData: localDataOf(i), OnlyCopy: state.DataAtStake(i) != "",
 		Replaces: i.Replaces, Generation: i.Generation, VCPUs: vcpus(i.Spec.Requirements.VCPUs), MemoryMiB: i.Spec.Requirements.MemoryMiB, DiskMiB: i.Spec.Requirements.DiskMiB,
+		DiskMiBUsed: cases.Space(i.Node).Instances[i.ID].UsedMiB,
 	}
 }
 

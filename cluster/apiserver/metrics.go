@@ -51,6 +51,7 @@ func (s *Server) reportNodes(r metrics.Report, nodes []cluster.Node) {
 	limit := resources(r, "limit", "Allocatable resources of a node.")
 	promised := resources(r, "promised", "Resources of a node that are allocated to instances.")
 	used := resources(r, "used", "Resources in use on a node, by all processes; for vcpus, the load average.")
+	data := r.Gauge("ciao_controller_node_data_bytes", "Measured disk space of a node's volumes, and of its instances outside them.", "node", "hostname", "of")
 	for _, n := range nodes {
 		state(1, n.ID, n.Hostname, string(n.State))
 		impaired(number(n.Impaired), n.ID, n.Hostname)
@@ -58,6 +59,15 @@ func (s *Server) reportNodes(r metrics.Report, nodes []cluster.Node) {
 		limit(n, n.Limit)
 		promised(n, n.Allocated)
 		sample, found := s.config.Controller.NodeStatistics(n.ID)
+		for of, uses := range map[string]map[string]cluster.DataUse{"volumes": sample.Space.Volumes, "instances": sample.Space.Instances} {
+			var sum int64
+			for _, use := range uses {
+				sum += use.UsedMiB
+			}
+			if sum > 0 && n.State != cluster.NodeMissing {
+				data(float64(sum<<20), n.ID, n.Hostname, of)
+			}
+		}
 		if found && n.State != cluster.NodeMissing && sample.Load >= 0 && sample.Memory.AvailableMiB >= 0 && sample.Disk.AvailableMiB >= 0 {
 			used(n, cluster.Resources{
 				CPU:       cluster.CPU(sample.Load * float64(cluster.VCPU)),

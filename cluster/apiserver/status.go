@@ -52,6 +52,7 @@ func (s *Server) status(ctx context.Context, in *getStatus) (status api.Status, 
 }
 
 func (s *Server) machines(ctx context.Context) (m survey.Machines) {
+	m.Space = s.config.Controller.Space
 	if scopeOf(ctx) != controller.Operator {
 		return m
 	}

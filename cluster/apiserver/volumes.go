@@ -82,6 +82,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		Content:     v.Content,
 		Storage:     storageOf(v),
 		SizeMiB:     v.SizeMiB,
+		UsedMiB:     s.config.Controller.Space(v.Node).Volumes[v.ID].UsedMiB,
 		Growing:     v.Growing,
 		NoBackup:    v.NoBackup,
 		Image:       image,

@@ -15,11 +15,12 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var usageColumns = terminal.Columns("name, vcpus, memory, processes, sampled, id, node", map[string]func(api.InstanceUsage) string{
+var usageColumns = terminal.Columns("name, vcpus, memory, disk, processes, sampled, id, node", map[string]func(api.InstanceUsage) string{
 	"vcpus": func(u api.InstanceUsage) string {
 		return cmp.Or(nouns.Load(u.VCPUsUsed), "?") + "/" + terminal.Text(u.VCPUs)
 	},
 	"memory":    func(u api.InstanceUsage) string { return nouns.Amount(u.MemoryMiBUsed) + "/" + nouns.MiB(u.MemoryMiB) },
+	"disk":      func(u api.InstanceUsage) string { return nouns.Size(max(0, u.DiskMiBUsed) << 20) },
 	"processes": func(u api.InstanceUsage) string { return nouns.Amount(u.Pids) },
 	"sampled":   func(u api.InstanceUsage) string { return nouns.Age(u.Time) },
 })

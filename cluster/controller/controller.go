@@ -145,7 +145,7 @@ func (c *Controller) Attach(link Link) {
 
 // Receive handles the frames that only the use cases need: statistics, progress, traces,
 // explanations and refusals. It never blocks.
-func (c *Controller) Receive(_ context.Context, f ssntp.Frame) {
+func (c *Controller) Receive(ctx context.Context, f ssntp.Frame) {
 	c.meter.Received(f.Operand)
 	c.notePresence(f)
 	var err error
@@ -154,6 +154,7 @@ func (c *Controller) Receive(_ context.Context, f ssntp.Frame) {
 		err = payload.Handle(f.Payload, func(body payload.Statistics) {
 			c.samples.put(f.Source.String(), body.Sample)
 			c.recordUsage(f.Source.String(), body.Sample.Instances)
+			c.correctSizes(ctx, f.Source.String(), body.Sample.Space)
 		})
 	case ssntp.Progress:
 		err = payload.Handle(f.Payload, func(body payload.Progress) { c.noteProgress(f.Source.String(), body) })

@@ -1,10 +1,14 @@
 package controller
 
 import (
+	"context"
 	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/ssntp"
 )
 
 // samples keeps the latest statistics of each node in memory.
@@ -25,4 +29,23 @@ func (s *samples) node(node string) (cluster.NodeStatistics, bool) {
 	defer s.mu.Unlock()
 	sample, ok := s.latest[node]
 	return sample, ok
+}
+
+// Space returns a node's last measurement of its data; it is zero if there is none.
+func (c *Controller) Space(node string) cluster.Space {
+	sample, _ := c.samples.node(node)
+	return sample.Space
+}
+
+// correctSizes tells a node which directory volumes have grown since their instances started, so
+// that it does not take them for outgrown. After a lost order, the next sample causes another.
+func (c *Controller) correctSizes(ctx context.Context, node string, space cluster.Space) {
+	for id, use := range space.Volumes {
+		v := state.Volumes.Peek(c.store.Latest(), id)
+		if v != nil && v.Node == node && v.Content == cluster.ContentFiles && use.SizeMiB > 0 && use.SizeMiB < v.SizeMiB {
+			ended, cancel := context.WithCancel(ctx)
+			cancel() // so that a full queue does not block
+			_ = c.command(ended, ssntp.Volume, node, payload.VolumeOrder{Volume: payload.Volume{ID: id, SizeMiB: v.SizeMiB, Made: true}, Resized: true})
+		}
+	}
 }

@@ -159,6 +159,10 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		MaxParallelStarts: n.Config.Launcher.MaxParallelStarts,
 		Statistics:        time.Duration(n.Config.Launcher.Statistics), GuestGrace: time.Duration(n.Config.Launcher.GuestGrace), TimeScale: n.Config.TimeScale, Logger: n.logger,
 	}
+	settings.Space = &launcher.SpaceConfig{Volumes: n.Config.Launcher.StorageDirectory(), Copies: tasks}
+	if n.Config.Edge.Enabled() {
+		settings.Space.Exempt = n.guestTenant
+	}
 	sources, listening := []metrics.Source{images.Metrics}, func() bool { return false }
 	if ingress != nil {
 		settings.Ingress, sources, listening = ingress, append(sources, ingress.Metrics), ingress.Listening

@@ -64,6 +64,8 @@ type Config struct {
 	Restored Restored
 	// Mover takes instances and their data to other nodes, and receives them; nil refuses moves.
 	Mover movehost.Mover
+	// Space needs Storage; nil measures nothing.
+	Space *SpaceConfig
 	// Ingress runs the node's ingress proxy; nil if the node cannot.
 	Ingress Ingress
 

@@ -32,6 +32,7 @@ func (l *Launcher) discardVolume(ctx context.Context, o payload.VolumeOrder) (ke
 	if has, err := l.config.Trash.DiscardVolume(ctx, o.Volume.ID, deletion, o.Disposal.Period()); !has {
 		return "", err
 	}
+	l.config.Trash.SetTenant(deletion, o.Tenant)
 	return deletion, nil
 }
 

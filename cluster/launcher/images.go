@@ -75,7 +75,7 @@ func (l *Launcher) startsFrom(digest string) bool {
 func (o *owner) needs(r record) {
 	o.launcher.mu.Lock()
 	defer o.launcher.mu.Unlock()
-	o.image, o.volumes, o.name = digestOf(r.Image), r.Volumes, r.Name
+	o.image, o.volumes, o.name, o.spec = digestOf(r.Image), r.Volumes, r.Name, r.Spec
 }
 
 func digestOf(image *payload.Image) string {

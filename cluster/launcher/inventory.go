@@ -105,6 +105,7 @@ func (l *Launcher) status() (cluster.NodeState, payload.NodeStatus) {
 		Hostname: l.config.Hostname, Roles: l.roles, Kinds: l.kinds(), Features: l.config.features(),
 		Capacity: l.config.Capacity, Allocated: l.allocated, Version: l.config.Version, Labels: l.config.Labels,
 		Storages: l.reach.shared, Unreached: l.reach.unreached, Addresses: condition.Addresses,
+		ShortOfSpace: l.space.Short(),
 	}
 	if facts.Underlay.IsValid() {
 		status.Underlay = append(status.Underlay, facts.Underlay)

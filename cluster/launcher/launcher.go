@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/launcher/space"
 	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
@@ -52,6 +53,7 @@ type Launcher struct {
 	sent       nodeStatus            // the status that the cluster received last
 
 	reach reach
+	space *space.Monitor // nil if nothing is measured
 
 	controller    atomic.Pointer[string] // host:port of the leader, as last heard
 	statsInterval atomic.Int64           // see payload.RequestInventory
@@ -79,6 +81,10 @@ func New(config Config) (*Launcher, error) {
 	}
 	for _, d := range config.Drivers {
 		l.drivers[d.Kind()], l.engines[d.Kind()] = d, &engine{launcher: l, driver: d, suspected: make(chan struct{}, 1)}
+	}
+	if config.Space != nil {
+		l.space = &space.Monitor{Node: spaceHost{l}, Volumes: config.Space.Volumes, Copies: config.Space.Copies, Trash: config.Trash}
+		config.Trash.Protect(l.space.Protects)
 	}
 	config.Link.launcher.Store(l)
 	return l, nil
@@ -128,6 +134,9 @@ func (l *Launcher) work(ctx context.Context) {
 	l.group.Go(func() { l.sample(ctx) })
 	if l.config.Mover != nil {
 		l.group.Go(l.config.Mover.Run)
+	}
+	if l.space != nil {
+		l.group.Go(func() { l.space.Run(ctx) })
 	}
 	if l.config.Trash != nil {
 		l.group.Go(func() { l.config.Trash.Run(ctx, l.outbox.inventoryChanged) })

@@ -236,6 +236,9 @@ func (j *job) progress(step, message string) {
 }
 
 func (j *job) grace() time.Duration {
+	if j.record.Cause == cluster.CauseOutgrown { // it would keep writing
+		return time.Duration(cluster.AtOnce)
+	}
 	if j.record.Grace > 0 {
 		return time.Duration(j.record.Grace)
 	}

@@ -57,8 +57,9 @@ type owner struct {
 	heard    bool                   // as in the record; guarded by launcher.mu
 	// digest of the uploaded image that it starts from, if any; guarded by launcher.mu
 	image   string
-	volumes []payload.Volume // guarded by launcher.mu
-	name    string           // guarded by launcher.mu
+	volumes []payload.Volume      // guarded by launcher.mu
+	name    string                // guarded by launcher.mu
+	spec    *cluster.WorkloadSpec // guarded by launcher.mu
 }
 
 func (l *Launcher) newOwner(r record) *owner {
@@ -74,6 +75,7 @@ func (l *Launcher) newOwner(r record) *owner {
 		image:    digestOf(r.Image),
 		volumes:  r.Volumes,
 		name:     r.Name,
+		spec:     r.Spec,
 		results:  make(chan outcome, 1),
 	}
 	o.box = newMailbox(func() { l.group.Go(func() { o.work(l.life) }) })

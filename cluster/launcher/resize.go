@@ -150,6 +150,7 @@ func (o *owner) saveSize(next record) error {
 		return fmt.Errorf("%w: the node cannot write the instance's record: %v", cluster.ErrUnavailable, err)
 	}
 	o.record, o.kept = next, next.lasting()
+	o.needs(next)
 	return nil
 }
 

@@ -52,6 +52,7 @@ func (l *Launcher) sendStatistics(ctx context.Context) {
 		sample.Instances = append(sample.Instances, instances...)
 	}
 	l.notePidsLimits(sample.Instances)
+	l.addSpace(&sample)
 	sample.Instances = sample.Instances[:min(len(sample.Instances), maxSampled)]
 	if err := l.link.send(limited, ssntp.Statistics, ssntp.ID{}, payload.Statistics{Sample: sample}); err != nil {
 		l.logger.Debug("cannot send statistics", "error", err)

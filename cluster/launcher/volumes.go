@@ -26,6 +26,10 @@ const volumeLimit = time.Hour
 // orderVolume follows a controller's order in its own goroutine. While it works, other orders for
 // the volume are dropped, because the controller repeats unanswered ones.
 func (l *Launcher) orderVolume(o payload.VolumeOrder) {
+	if o.Resized {
+		l.noteVolumeSize(o.Volume)
+		return
+	}
 	if o.Change != nil {
 		l.orderChange(o)
 		return

@@ -17,8 +17,8 @@ var Instances = Noun[api.Instance]{
 	Tenant:  func(i api.Instance) string { return i.Tenant },
 	Columns: "name, state, kind, workload, addresses, age, id, reason",
 	Details: "id, name, tenant, workload, kind, state, ready, health, desired, reason, restarts, exit code, node, move, placement, refused by, addresses, " +
-		"external ips, mac, subnet, replaces, ssh, ports, security groups, labels, vcpus, memory, disk, resize, generation, created, age, changed",
-	Optional: "move, security groups",
+		"external ips, mac, subnet, replaces, ssh, ports, security groups, labels, vcpus, memory, disk, disk used, resize, generation, created, age, changed",
+	Optional: "move, security groups, disk used",
 	Values: map[string]func(api.Instance) string{
 		"placement":  func(i api.Instance) string { return i.Explanation },
 		"reason":     func(i api.Instance) string { return orMoving(reasonOr(InstanceReason(i), i.Attention), i.Move) },
@@ -28,6 +28,7 @@ var Instances = Noun[api.Instance]{
 		"memory":     func(i api.Instance) string { return MiB(i.MemoryMiB) },
 		"resize":     resize,
 		"disk":       instanceDisk,
+		"disk used":  func(i api.Instance) string { return Size(i.DiskMiBUsed << 20) },
 		"age":        func(i api.Instance) string { return Age(i.Created) },
 	},
 	List: func(c *client.Client, ctx context.Context) ([]api.Instance, error) {
@@ -134,14 +135,15 @@ var Volumes = Noun[api.Volume]{
 	Name:    func(v api.Volume) string { return cmp.Or(v.Name, v.ID) },
 	Tenant:  func(v api.Volume) string { return v.Tenant },
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
-	Columns: "name, state, size, content, instance, target, age, id, reason",
-	Details: "name, state, size, growing, no backup, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, " +
+	Columns: "name, state, size, used, content, instance, target, age, id, reason",
+	Details: "name, state, size, used, growing, no backup, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, " +
 		"copy of, node, move, project, directory, backed up, tenant, created, id, reason",
-	Optional: "move, backed up",
+	Optional: "used, move, backed up",
 	Extra:    "backed up",
 	Values: map[string]func(api.Volume) string{
 		"reason":   func(v api.Volume) string { return orMoving(reasonOr(v.Reason, v.Attention), v.Move) },
 		"size":     func(v api.Volume) string { return Size(v.SizeMiB << 20) },
+		"used":     func(v api.Volume) string { return Size(v.UsedMiB << 20) },
 		"instance": func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Instance }) },
 		"target":   func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Target }) },
 		"read only": func(v api.Volume) string {
@@ -158,6 +160,7 @@ var Volumes = Noun[api.Volume]{
 	},
 	Keys: map[string]func(api.Volume) int64{
 		"size":      func(v api.Volume) int64 { return v.SizeMiB },
+		"used":      func(v api.Volume) int64 { return v.UsedMiB },
 		"backed up": func(v api.Volume) int64 { return -v.BackedUp.Unix() },
 	},
 	List:   (*client.Client).Volumes,

@@ -17,7 +17,7 @@ var volumePages = nounPages[api.Volume]{
 	about:   "A volume keeps data when its instance is deleted, and can be attached to another one.",
 	example: []string{"create", "volume", "data", "--size", "10GiB"},
 	create:  "Create volume",
-	columns: "name, state, size, instance, target, backed up, age",
+	columns: "name, state, size, used, instance, target, backed up, age",
 	watch:   append([]string{api.ChangeMove}, copyChanges...),
 	buttons: volumeButtons,
 	loss: func(v api.Volume) string {

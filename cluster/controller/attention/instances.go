@@ -156,6 +156,8 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 		}
 	case cluster.CauseImpaired:
 		summary, next = "is impaired", explain("Remove the cause; it recovers by itself")
+	case cluster.CauseOutgrown:
+		summary, next = "was stopped", explain("Start it and delete files, or first declare the size that it needs")
 	case cluster.CausePull:
 		summary, next = "cannot pull its image", explain("Check the image's name and its registry")
 	case cluster.CauseLogin:

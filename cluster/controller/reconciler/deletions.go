@@ -81,7 +81,7 @@ func deletionID(v cluster.Volume, node string) string {
 func (keep retention) strayOrder(view store.Reader, node, id string) payload.VolumeOrder {
 	v, _ := state.Volumes.Get(view, id)
 	keep = keep.ofStray(v, node)
-	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true, Deletion: uuid.NewString(), Disposal: keep.disposal(true)}
+	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Tenant: v.Tenant, Delete: true, Stray: true, Deletion: uuid.NewString(), Disposal: keep.disposal(true)}
 	for d := range state.Deletions.By(view, state.ByOriginal, id) {
 		if d.Node == node && d.Subject.Instance == nil && !superseded(v, node) {
 			order.Deletion, order.Disposal = d.ID, keep.disposal(!d.Purging)

@@ -90,6 +90,7 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 		}
 		order := payload.VolumeOrder{Volume: commands.Volume(v, v.Place, r.address), Delete: v.State == cluster.VolumeDeleting}
 		if order.Delete {
+			order.Tenant = v.Tenant
 			order.Disposal, order.Deletion = r.keep.disposal(r.keep.keeps(v)), deletionID(v, v.Node)
 		}
 		node := v.Node

@@ -19,12 +19,13 @@ const (
 )
 
 // repair starts instances again: those that the service has stopped, those that have failed, and
-// those that keep failing their health check.
+// those that keep failing their health check. One that was filling its node's disk waits for a
+// user.
 func (p *planner) repair() {
 	var unhealthy []*member
 	busy := false
 	for _, m := range p.staying() {
-		failed := m.Desired == cluster.WantActive && state.Ended(m.State) && !m.exitedForGood()
+		failed := m.Desired == cluster.WantActive && state.Ended(m.State) && !m.exitedForGood() && m.Cause != cluster.CauseOutgrown
 		switch {
 		case m.Member.Restarting && m.Desired == cluster.WantActive && p.edit(m): // a user was faster
 			m.Desired = cluster.WantStopped

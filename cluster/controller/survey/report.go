@@ -37,11 +37,13 @@ var kinds = []string{
 	"project", "instance", "job", "external-ip", "volume", "deletion", "repository", "snapshot", "move", "quota",
 }
 
-// Machines is what only the running controller knows. Only the operator's report uses it.
+// Machines is what only the running controller knows. A tenant's report uses only Space.
 type Machines struct {
 	Cluster attention.ClusterFacts // without Nodes and Unsettled
 	// Node decides about a node, of which only Instances is counted.
 	Node func(cluster.Node) *cluster.Concern
+	// Space, if not nil, returns a node's last measurement.
+	Space func(node string) cluster.Space
 }
 
 // likeness is the key of resources that share an entry.
@@ -70,6 +72,9 @@ func (s Survey) Report(scope string, machines Machines) Report {
 	r.addRoutes()
 	r.addData()
 	r.addQuotas()
+	if machines.Space != nil {
+		r.addSpace(machines.Space)
+	}
 	if scope == state.Operator {
 		r.addMachines(machines)
 		r.addControllers()

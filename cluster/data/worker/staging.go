@@ -168,6 +168,14 @@ func (w *Worker) expireStaged(id string) {
 	}
 }
 
+// Staging lists the directories of staging copies.
+func (w *Worker) Staging() []string {
+	return append(w.config.Volumes.Staged(), w.config.Volumes.AreaPath(stagingArea))
+}
+
+// DropStaging removes the staging copies that no backup is reading.
+func (w *Worker) DropStaging() { w.sweepStaging(true) }
+
 // CanBackUp reports whether the node has the programs for backups. Sweep updates the answer, so
 // installing them needs no restart.
 func (w *Worker) CanBackUp() bool { return w.hasRestic.Load() }

@@ -14,8 +14,9 @@ type node struct {
 	labels              map[string]string
 	state               cluster.NodeState
 	known               bool // its inventory is complete since it connected
-	allowed             set  // roles that its certificate allows
-	roles               set  // allowed roles that it offers
+	shortOfSpace        bool
+	allowed             set // roles that its certificate allows
+	roles               set // allowed roles that it offers
 	kinds               set
 	features            []cluster.Feature
 	storages            []cluster.Storage // shared ones that it reaches

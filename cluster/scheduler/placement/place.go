@@ -39,6 +39,14 @@ func (c *Cluster) Place(asked payload.PlacementRequest, now time.Time) (payload.
 // choose applies the request's policy, and returns the position of the chosen node or -1. It
 // reserves nothing and moves no cursor. The view is valid until the next one is made.
 func (c *Cluster) choose(request *payload.PlacementRequest, now time.Time) (*Nodes, int) {
+	if view, position := c.search(request, now, true); position >= 0 || !view.spared {
+		return view, position
+	}
+	return c.search(request, now, false)
+}
+
+// search is choose among all nodes or, if sparing is set, among those with enough disk space.
+func (c *Cluster) search(request *payload.PlacementRequest, now time.Time, sparing bool) (*Nodes, int) {
 	peers := anyPeers
 	if request.Peers != "" && request.Spread == "" && request.Placement != cluster.PlacePack {
 		peers = 0
@@ -47,6 +55,7 @@ func (c *Cluster) choose(request *payload.PlacementRequest, now time.Time) (*Nod
 	for {
 		view := c.view(request)
 		view.now, view.policy, view.peers = now, cmp.Or(Named(request.Placement), c.config.Policy), peers
+		view.sparing = sparing
 		position := view.policy.Choose(view)
 		if position >= 0 || view.fewest == anyPeers {
 			return view, position

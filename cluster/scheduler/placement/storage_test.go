@@ -31,3 +31,16 @@ func TestStorageIsReached(t *testing.T) {
 		t.Errorf("what is on a node goes nowhere: %+v", failure)
 	}
 }
+
+func TestNodeThatIsShortOfSpaceComesLast(t *testing.T) {
+	c, short := newCluster(), status("host-a")
+	short.ShortOfSpace = true
+	join(c, "a", short)
+	join(c, "b", status("host-b"))
+	for _, node := range []string{"b", "a"} {
+		if decision, failure := c.Place(want("on-"+node, 1, 1), epoch); decision.Node != node {
+			t.Errorf("it goes to %q, want %q: %+v", decision.Node, node, failure)
+		}
+		c.Disconnected("b")
+	}
+}

@@ -20,6 +20,8 @@ type Nodes struct {
 	scores    []scored // the feasible nodes that the policy compared, in its order
 	peers     int      // the most instances of the request's service that a feasible node has
 	fewest    int      // the fewest on a node that was passed over for them
+	sparing   bool     // the search passes over nodes that are short of disk space
+	spared    bool     // it has done so
 }
 
 const anyPeers = math.MaxInt
@@ -43,6 +45,10 @@ func (n *Nodes) Feasible(position int) bool {
 	}
 	if refusedBy >= 0 {
 		n.refused[refusedBy]++
+	}
+	if refusedBy < 0 && n.sparing && c.shortOfSpace && !c.has {
+		n.spared = true
+		return false
 	}
 	return refusedBy < 0 && (n.peers == anyPeers || n.fewPeers())
 }
@@ -177,6 +183,9 @@ func (n *Nodes) why() string {
 	why = append(append(append(why, " ("...), n.policy.Name()...), ')')
 	if n.fewest != anyPeers {
 		why = append(why, "; nodes with more instances of its service were passed over"...)
+	}
+	if n.spared {
+		why = append(why, "; nodes that are short of disk space were passed over"...)
 	}
 	if n.refused != (refusals{}) {
 		why = n.refused.append(append(why, "; skipped: "...))

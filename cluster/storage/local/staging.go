@@ -43,6 +43,12 @@ func (d *Driver) Stage() (string, error) {
 	return staged, d.classify(err)
 }
 
+// Staged lists the directories of Stage that exist, and those of unfinished volumes.
+func (d *Driver) Staged() []string {
+	found, _ := filepath.Glob(filepath.Join(d.directory, newPrefix+"*")) // the pattern is valid
+	return found
+}
+
 // Exchange atomically swaps an unused volume's content with a directory that has the layout of a
 // volume. Afterwards the directory has the previous content, or is gone if there was none.
 func (d *Driver) Exchange(id, directory string) error {

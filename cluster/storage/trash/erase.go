@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
 const (
@@ -66,13 +68,14 @@ func (t *Trash) expire(now time.Time) (empty bool) {
 }
 
 // evict evicts the oldest entry on the file system of a path, and reports whether there was one.
-func (t *Trash) evict(path string) bool {
-	device := deviceOf(path)
+// It skips the entries that spared selects, unless that is nil.
+func (t *Trash) evict(path string, spared func(*entry) bool) bool {
+	device := usage.Device(path)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var oldest *entry
 	for _, e := range t.entries {
-		if e.canMakeRoomOn(device) && (oldest == nil || e.deleted.Before(oldest.deleted)) {
+		if e.canMakeRoomOn(device) && (oldest == nil || e.deleted.Before(oldest.deleted)) && (spared == nil || !spared(e)) {
 			oldest = e
 		}
 	}

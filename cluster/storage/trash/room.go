@@ -63,7 +63,7 @@ func (t *Trash) Relieve(ctx context.Context) {
 	}
 	t.mu.Unlock()
 	for _, d := range disks {
-		t.evictWhile(ctx, d.path, func() bool {
+		t.evictWhile(ctx, d.path, t.protected, func() bool {
 			copying := t.copies.Load() > 0 // a copy may end, or begin, during statfs
 			s, err := t.statfs(d.path)
 			return err == nil && (s.critical() || s.low(0) && !copying && t.copies.Load() == 0)
@@ -82,7 +82,7 @@ func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) (fits bo
 		t.awaitFreed(ctx)
 	}
 	if t.InTheWay(path, bytes) && t.canFree(ctx, path, bytes) && t.InTheWay(path, bytes) {
-		t.evictWhile(ctx, path, func() bool {
+		t.evictWhile(ctx, path, nil, func() bool {
 			s, err := t.statfs(path)
 			return err == nil && s.low(bytes)
 		})
@@ -111,13 +111,13 @@ func (t *Trash) WithRoom(ctx context.Context, size func() (int64, error), write 
 }
 
 // evictWhile evicts deleted data from the file system of a path, as long as short returns true.
-func (t *Trash) evictWhile(ctx context.Context, path string, short func() bool) {
+func (t *Trash) evictWhile(ctx context.Context, path string, spared func(*entry) bool, short func() bool) {
 	for ctx.Err() == nil && short() {
 		t.awaitFreed(ctx)
 		if t.sweep(ctx, false) && short() {
 			flush(path) // Btrfs frees the space only after a sync
 		}
-		if ctx.Err() != nil || !short() || !t.evict(path) {
+		if ctx.Err() != nil || !short() || !t.evict(path, spared) {
 			return
 		}
 	}
@@ -144,7 +144,7 @@ func (t *Trash) occupies(path string) bool {
 // evictable returns the directories of the entries that could make room on the file system of a
 // path.
 func (t *Trash) evictable(path string) (directories []string) {
-	device := deviceOf(path)
+	device := usage.Device(path)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
@@ -188,14 +188,7 @@ func (t *Trash) diskOf(e *entry) fileSystem {
 	if target, err := os.Readlink(filepath.Join(t.path(e), "0")); err == nil {
 		path = filepath.Dir(target)
 	}
-	return fileSystem{deviceOf(path), path}
-}
-
-// deviceOf returns the device of a path, or zero if the path does not exist.
-func deviceOf(path string) uint64 {
-	var stat unix.Stat_t
-	_ = unix.Stat(path, &stat)
-	return uint64(stat.Dev)
+	return fileSystem{usage.Device(path), path}
 }
 
 // space adds the trash's thresholds to a file system's usage.

@@ -27,7 +27,7 @@ import (
 // Trash is an area beside the volumes. ID is that of a cluster.Deletion, and the times are Unix
 // nanoseconds:
 //
-//	ID.DELETED.EXPIRES/               a volume's directory, as it was
+//	ID.DELETED.EXPIRES/               a volume's directory, with its tenant in deletion.json
 //	ID.DELETED.EXPIRES/deletion.json  or an instance, and the list of its parts
 //	ID.DELETED.EXPIRES/0, 1, …        its parts; a symbolic link if one is on another file system
 //	ID.DELETED.EXPIRES.evicted/       erased early; the empty directory stays, so that controllers learn of it
@@ -50,12 +50,15 @@ type Trash struct {
 	byInstance map[string]*entry // the newest of each
 	debris     []string          // names of the directories that are waiting to be erased
 	unreported bool              // an entry was evicted
+
+	protects func(disk, tenant string) bool // see Protect
 }
 
 type entry struct {
 	id               string
 	deleted, expires time.Time
 	evicted          bool
+	tenant           string // empty if unknown
 	instance         string
 	image            string     // the digest of the cached image that its disk has a symbolic link to
 	disk             fileSystem // holds its data
@@ -131,7 +134,8 @@ func (t *Trash) path(e *entry) string { return filepath.Join(t.directory, e.name
 // index adds or updates an entry whose directory exists. t.mu is held.
 func (t *Trash) index(e *entry) {
 	t.entries[e.id], e.disk = e, t.diskOf(e)
-	if d, err := t.read(e); err == nil && d.Subject.Instance != nil {
+	d, err := t.read(e)
+	if e.tenant = d.Tenant; err == nil && d.Subject.Instance != nil {
 		e.instance = d.Subject.Instance.ID
 		if image := d.Subject.Instance.Image; image != nil && t.linksToBase(e, d.Parts) {
 			e.image = image.Digest

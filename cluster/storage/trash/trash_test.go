@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -261,7 +262,7 @@ func TestInterruptedDiscardContinues(t *testing.T) {
 func TestDataOnAnotherFileSystem(t *testing.T) {
 	b := newBench(t)
 	other, err := os.MkdirTemp("/dev/shm", "ciao-trash-")
-	if t.Cleanup(func() { os.RemoveAll(other) }); err != nil || deviceOf(other) == deviceOf(b.root) {
+	if t.Cleanup(func() { os.RemoveAll(other) }); err != nil || usage.Device(other) == usage.Device(b.root) {
 		t.Skip("it needs /dev/shm as a second file system")
 	}
 	near, d := b.deleteVolume("near", time.Hour), deletionOf("db")
@@ -297,7 +298,7 @@ func TestRandomHistories(t *testing.T) {
 				at := random.IntN(len(order))
 				require.NoError(t, b.Purge(order[at]))
 				order = slices.Delete(order, at, at+1)
-			case action == 3 && b.evict(b.root):
+			case action == 3 && b.evict(b.root, nil):
 				order = order[1:]
 			default:
 				b.restart()

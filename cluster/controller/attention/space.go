@@ -1,0 +1,44 @@
+package attention
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Stored is a volume or an instance, with the disk space of its data.
+type Stored struct {
+	Kind, Name string
+	MiB        int64
+}
+
+// Filling is the concern about data on a disk that is filling up. The largest data comes first.
+// Tenants read it, so it does not say how much is free.
+func Filling(data []Stored) *cluster.Concern {
+	var largest []string
+	for _, d := range data[:min(len(data), 3)] {
+		largest = append(largest, fmt.Sprintf("%s %s (%d MiB)", d.Kind, d.Name, d.MiB))
+	}
+	next := step("Delete files or snapshots that you do not need, or ask an operator to add space or move data", "show", data[0].Kind, data[0].Name)
+	return concern(cluster.Warning, cluster.CauseFull, "its node's disk is filling up; your largest data there: "+strings.Join(largest, ", "), "", time.Time{}, next)
+}
+
+// Staging decides about data that a backup must first copy on its node. It warns from four fifths
+// of the room. canReadLive says that its instances could do without the copy.
+func Staging(d Stored, roomMiB int64, canReadLive bool) *cluster.Concern {
+	if d.MiB*5 <= roomMiB*4 {
+		return nil
+	}
+	amount := "barely enough"
+	if d.MiB > roomMiB {
+		amount = "too little"
+	}
+	advice := "Delete files or snapshots, or ask an operator to add space or move the data"
+	if canReadLive {
+		advice += "; or write a dump in snapshot.before and set snapshot.pause: false, which needs no copy"
+	}
+	summary := fmt.Sprintf("a backup needs %d MiB for a staging copy, and its node has %s room", d.MiB, amount)
+	return concern(cluster.Warning, cluster.CauseNoStaging, summary, "", time.Time{}, step(advice, "show", d.Kind, d.Name))
+}
