@@ -42,6 +42,7 @@ type Worker struct {
 
 	staged    wait.Locks // by the names in the staging area
 	hasRestic atomic.Bool
+	readers   readers
 }
 
 // New returns a worker.
@@ -55,6 +56,9 @@ func New(config Config) *Worker {
 
 // Run runs one task.
 func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request, report task.Report) (task.Result, error) {
+	if request.Files != nil { // it needs no key, and its output must not be repeated
+		return job{Config: w.config, worker: w, tenant: request.Tenant}.files(ctx, *request.Files)
+	}
 	unlock, err := w.lock(ctx, request.Key)
 	if err != nil {
 		return task.Result{}, err

@@ -1,0 +1,164 @@
+package worker
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/restic"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/filecopy"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
+)
+
+// Each reader of a backup runs restic, which keeps the repository's index in memory.
+const (
+	maxReaders         = 16
+	maxReadersOfTenant = 4
+
+	maxSkipped = 10 // special files that a result names
+)
+
+// readers counts the running tasks of type Files.
+type readers struct {
+	mu       sync.Mutex
+	all      int
+	byTenant map[string]int
+}
+
+func (r *readers) admit(tenant string) (release func(), err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.byTenant[tenant] >= maxReadersOfTenant:
+		return nil, fmt.Errorf("%w: the tenant has %d listings and copies of files running on the node, which is the limit; wait for one to end", cluster.ErrOverQuota, maxReadersOfTenant)
+	case r.all >= maxReaders:
+		return nil, fmt.Errorf("%w: the node has %d listings and copies of files running, which is the limit; try again later", cluster.ErrUnavailable, maxReaders)
+	case r.all == 0:
+		r.byTenant = map[string]int{}
+	}
+	r.all++
+	r.byTenant[tenant]++
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.all--
+		r.byTenant[tenant]--
+	}, nil
+}
+
+// files lists or copies files of a snapshot or backup.
+func (j job) files(ctx context.Context, request task.Files) (task.Result, error) {
+	release, err := j.worker.readers.admit(j.tenant)
+	if err != nil {
+		return task.Result{}, err
+	}
+	defer release()
+	if request.Repository != nil {
+		return j.backupFiles(ctx, request)
+	}
+	directory, kept, err := j.findSnapshot(request.Snapshot)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return task.Result{}, err
+	}
+	for _, m := range request.Mounts {
+		if !slices.ContainsFunc(kept.Parts, func(p cluster.Part) bool { return p.ID == m.Part }) {
+			return task.Result{}, errSnapshotGone
+		}
+	}
+	return ReadFiles(ctx, request, func(part string) filecopy.Volume {
+		return snapshotPart{filecopy.Directory(local.PlaceIn(filepath.Join(directory, part), cluster.ContentFiles).Directory)}
+	})
+}
+
+var errSnapshotGone = fmt.Errorf("%w: its node no longer has it; if it has just been moved, try again", cluster.ErrConflict)
+
+// snapshotPart fails if its snapshot is deleted or moved during a read, which would otherwise
+// succeed without some of the files.
+type snapshotPart struct{ filecopy.Directory }
+
+func (p snapshotPart) Find(ctx context.Context, name string, entry func(*tar.Header)) (*tar.Header, error) {
+	h, err := p.Directory.Find(ctx, name, entry)
+	return h, cmp.Or(p.check(), err)
+}
+
+func (p snapshotPart) Walk(ctx context.Context, top tar.Header, visit filecopy.Visit) error {
+	err := p.Directory.Walk(ctx, top, visit)
+	return cmp.Or(p.check(), err)
+}
+
+func (p snapshotPart) check() error {
+	if _, err := os.Lstat(string(p.Directory)); err != nil {
+		return errSnapshotGone
+	}
+	return nil
+}
+
+func (j job) backupFiles(ctx context.Context, request task.Files) (task.Result, error) {
+	repository, err := j.repository(*request.Repository)
+	if err != nil {
+		return task.Result{}, err
+	}
+	scratch, err := j.Volumes.Stage()
+	defer os.RemoveAll(scratch)
+	if err != nil || os.Chmod(scratch, 0o700) != nil { // its files may be set-uid programs
+		scratch = ""
+	}
+	open := func(part string) filecopy.Volume {
+		return &restic.Files{Repository: repository, ID: part, Root: local.PlaceIn("/", cluster.ContentFiles).Directory, Scratch: scratch}
+	}
+	archive := &notingWriter{Writer: request.Archive}
+	request.Archive = archive
+	result, err := ReadFiles(ctx, request, open)
+	switch { // readers take no lock, so a prune may have moved the data meanwhile
+	case !errors.Is(err, restic.ErrDamaged):
+		return result, err
+	case !archive.written:
+		return ReadFiles(ctx, request, open)
+	}
+	return result, fmt.Errorf("%w: some data could not be read, because the repository is being pruned or is damaged; "+
+		"try again, and if that fails, run `ciao backup --verify`", cluster.ErrUnavailable)
+}
+
+// notingWriter notes whether it has been written to.
+type notingWriter struct {
+	io.Writer
+	written bool
+}
+
+func (w *notingWriter) Write(data []byte) (int, error) {
+	w.written = true
+	return w.Writer.Write(data)
+}
+
+// ReadFiles runs a task on the volumes that open returns for the ids of its parts.
+func ReadFiles(ctx context.Context, request task.Files, open func(part string) filecopy.Volume) (result task.Result, err error) {
+	mounts := filecopy.Mounts{}
+	for _, m := range request.Mounts {
+		mounts[path.Clean("/"+m.Path)] = filecopy.Mount{Volume: open(m.Part), Root: path.Clean("/" + m.Subpath)}
+	}
+	if request.Limit > 0 {
+		result.Files, err = mounts.List(ctx, request.Path, request.After, request.Limit)
+		return result, err
+	}
+	skipped := 0
+	err = mounts.Pack(ctx, request.Archive, request.Path, request.FollowLink, func(name string) {
+		if skipped++; skipped <= maxSkipped {
+			result.Warnings = append(result.Warnings, fmt.Sprintf("skipped the special file %.200q", name))
+		}
+	})
+	if skipped > maxSkipped {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("skipped %d special files in all", skipped))
+	}
+	return result, err
+}
