@@ -270,6 +270,7 @@ func (s *Server) register(to audiences) {
 	s.registerImages(to)
 	s.registerVolumes(to)
 	s.registerSnapshots(to)
+	s.registerCopyFiles(to)
 	s.registerDeletions(to)
 	s.registerMoves(to)
 	s.registerSSHKeys(to)

@@ -192,22 +192,27 @@ func wantsSocket(upgrade, what, command string) error {
 
 // joined answers by joining the caller's connection, which is yet to be made, with the node's.
 func (s *Server) joined(ctx context.Context, node stream.Conn) *huma.StreamResponse {
+	return s.accepted(ctx, node.Close, func(ctx context.Context, user stream.Conn) error { return stream.Join(ctx, user, node) })
+}
+
+// accepted answers by accepting the caller's WebSocket. It calls either serve or abandon.
+func (s *Server) accepted(ctx context.Context, abandon func(), serve func(context.Context, stream.Conn) error) *huma.StreamResponse {
 	caller := callerOf(ctx).Name
 	return &huma.StreamResponse{Body: func(answer huma.Context) {
 		r, w := humago.Unwrap(answer)
 		done, err := s.carried.begin()
 		if err != nil {
-			node.Close()
+			abandon()
 			s.refuse(w, r, err)
 			return
 		}
 		defer done()
 		user, err := stream.Accept(w, r)
 		if err != nil {
-			node.Close()
+			abandon()
 			return
 		}
-		if err := stream.Join(answer.Context(), user, node); err != nil {
+		if err := serve(answer.Context(), user); err != nil {
 			s.logger.Debug("stream broken off", "caller", caller, "error", err)
 		}
 	}}

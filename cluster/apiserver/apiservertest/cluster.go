@@ -25,6 +25,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
+	"github.com/ciaocloud/ciao/cluster/filecopy"
 	"github.com/ciaocloud/ciao/cluster/imagecache"
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
@@ -153,7 +154,7 @@ func (a *API) launch(hub string) {
 		Drivers:    []driver.Driver{containers, machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,
 		Trash:    bin,
-		Worker:   backupWorker{tasks, &a.Repositories},
+		Worker:   backupWorker{tasks, &a.Repositories, filecopy.Directory(a.t.TempDir())},
 		Restored: tasks,
 		Secrets:  client.Node{Transport: transport}.Secrets,
 		Login:    client.Node{Transport: transport}.Login,
