@@ -15,20 +15,26 @@ import (
 func (s *session) cp() *cli.Command {
 	var follow bool
 	return &cli.Command{
-		Name: "cp", ArgsUsage: "SOURCE DESTINATION", Usage: "Copy files to or from a container or process",
+		Name: "cp", ArgsUsage: "SOURCE DESTINATION", Usage: "Copy files to or from a container or process, or from a snapshot or backup",
 		UsageText: `  ciao cp shop.conf web-1:/etc/
   ciao cp db:/var/log ./logs
+  ciao cp backup/db-20270101-030000:/data/orders.csv .
   tar c -C site . | ciao cp - web-1:/srv`,
 		Description: `One of the two is INSTANCE:PATH, and the other is a local path, or - for a tar archive on standard
 input or output. The source is copied into the destination if that is a directory, and otherwise
 gets its name. DIRECTORY/. copies a directory's content. Files that are copied into an instance
-belong to its user. Write ./NAME for a local file with a colon in its name.`,
+belong to its user. Write ./NAME for a local file with a colon in its name.
+
+The source can also be snapshot/NAME:PATH or backup/NAME:PATH, with any of these destinations.`,
 		BashComplete: s.completeRemotePath,
 		Flags: []cli.Flag{
 			followLinkFlag(&follow),
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r", "R"}, Hidden: true}, // as cp and scp need it
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			if readsStored(args[0], args[1]) {
+				return copyStored(ctx, c, args, follow, streams)
+			}
 			return copyFiles(ctx, c, args, follow, streams)
 		}),
 	}

@@ -88,7 +88,7 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"list", "projects sources", "List projects, or those whose files are stored"},
 	{"list", "deletions snapshots restores moves", "List deleted data, snapshots, or recent restores or moves"},
 	{"list", "secrets logins ssh-keys", "List secrets or logins, without values, or SSH keys"},
-	{"list", "repositories backups", "List backups, and the repositories that hold them"},
+	{"list", "repositories backups files", "List backups, their repositories, or the files in a copy"},
 	{"list", "nodes controllers", "List the nodes, or the controllers (operator)"},
 	{"list", "pools external-ips", "List the pools of external IPs, or the tenant's addresses"},
 	{"list", "users api-keys", "List users and their roles, or API keys (owner)"},

@@ -31,7 +31,7 @@ func (s *session) list() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "List instances, workloads, nodes, …",
 		UsageText:   "  ciao list instances --state failed -o wide",
-		Subcommands: s.subcommands("list", s.listQuotas(), s.listRevisions(), s.listTraces(), s.listEvents(), s.listAudit()),
+		Subcommands: s.subcommands("list", s.listQuotas(), s.listRevisions(), s.listFiles(), s.listTraces(), s.listEvents(), s.listAudit()),
 	}
 }
 

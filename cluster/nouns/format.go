@@ -161,6 +161,14 @@ func Size(bytes int64) string {
 	return humanize.IBytes(uint64(max(bytes, 0)))
 }
 
+// FileSize formats the size of a regular file. It is empty for other types.
+func FileSize(f cluster.FileEntry) string {
+	if f.Type != cluster.FileRegular {
+		return ""
+	}
+	return humanize.IBytes(uint64(max(f.Bytes, 0)))
+}
+
 // Yes returns "yes" or nothing.
 func Yes(b bool) string {
 	if b {

@@ -47,6 +47,7 @@ var backupTabs = []string{"backups", "repositories", "restores"}
 func (s *Site) copyRoutes() {
 	snapshotPages.register(s)
 	backupPages.register(s)
+	s.fileRoutes()
 	s.page("/t/{tenant}/instances/{name}/data", instanceCopies)
 	for _, kind := range []string{"instance", "volume"} {
 		s.form("/"+kind+"s/{ref}/snapshot", snapshotForm(kind), takeSnapshot(kind))
@@ -78,7 +79,11 @@ func (c dataCopy) buttons(r *request) []button {
 	if c.State != cluster.CopyReady || r.Tenant.ID == "" {
 		return nil
 	}
-	return []button{{Label: "Restore…", Path: r.Path(c.Kind+"s", c.ID, "rollback"), Class: "primary", operation: "rollback-" + c.Of.Kind}}
+	all := []button{{Label: "Restore…", Path: r.Path(c.Kind+"s", c.ID, "rollback"), Class: "primary", operation: "rollback-" + c.Of.Kind}}
+	if c.hasFiles() {
+		all = append(all, button{Label: "Browse files", Path: r.Path(c.Kind+"s", c.Name, "files"), operation: "list-" + c.Kind + "-files"})
+	}
+	return all
 }
 
 // holds reports whether a copy belongs on the page of an instance or volume.

@@ -157,7 +157,7 @@ func downloadLog(r *request) error {
 	if err != nil {
 		return err
 	}
-	file := &attachment{w: r.w, name: instance.Name + ".log"}
+	file := &attachment{w: r.w, name: instance.Name + ".log", mediaType: "text/plain; charset=utf-8"}
 	err = r.Client.Logs(r.Context(), instance.ID, client.Logs{Tail: -1}, file)
 	switch {
 	case err == nil, errors.Is(err, cluster.ErrNotFound) && !file.begun: // it has never run on its node
@@ -171,15 +171,15 @@ func downloadLog(r *request) error {
 
 // attachment sends its header with the first bytes, so that an earlier error can still be a page.
 type attachment struct {
-	w     http.ResponseWriter
-	name  string
-	begun bool
+	w               http.ResponseWriter
+	name, mediaType string
+	begun           bool
 }
 
 func (a *attachment) begin() {
 	if !a.begun {
 		a.begun = true
-		a.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		a.w.Header().Set("Content-Type", a.mediaType)
 		a.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": a.name}))
 	}
 }

@@ -45,6 +45,7 @@ func BenchmarkData(b *testing.B) {
 	}{
 		{"Deletion", func(d dataCluster) { d.deletion(true) }},
 		{"Directory", dataCluster.directory},
+		{"OneFile", dataCluster.oneFile},
 		{"Disk", dataCluster.disk},
 		{"ResizeContainer", dataCluster.resizeContainer},
 		{"ResizeDisk", dataCluster.resizeDisk},

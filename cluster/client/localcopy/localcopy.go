@@ -25,24 +25,36 @@ func warnSkipped(streams terminal.Streams) func(string) {
 // Download copies files of an instance to a local path, or with "-" writes their tar archive to
 // streams.Out.
 func Download(ctx context.Context, c *client.Client, instance string, files client.Copy, destination string, streams terminal.Streams) error {
+	return Save(func(w io.Writer) error { return c.CopyFrom(ctx, instance, files, w) }, files.Path, destination, streams)
+}
+
+// Save is like [Download] for the archive of the path source, which fetch writes.
+func Save(fetch func(io.Writer) error, source, destination string, streams terminal.Streams) error {
 	if destination == "-" {
 		if terminal.Interactive(streams.Out) {
 			return terminal.Usage("- writes a tar archive, which a terminal cannot show; redirect the output, or pipe it to tar")
 		}
-		return c.CopyFrom(ctx, instance, files, streams.Out)
+		return fetch(streams.Out)
 	}
 	absolute, err := absolutePath(destination)
 	if err != nil {
 		return err
 	}
-	return piped(func(w io.Writer) error { return c.CopyFrom(ctx, instance, files, w) }, func(r io.Reader) error {
-		tree, err := filecopy.Open(r, false, warnSkipped(streams))
+	return Read(fetch, warnSkipped(streams), func(tree *filecopy.Reader) error {
+		tree.Rename(filecopy.Name(source)) // not the name that the node claims
+		return tree.Unpack(absolute)
+	})
+}
+
+// Read passes the archive of one file or directory, which fetch writes, to use. It succeeds only if
+// both do.
+func Read(fetch func(io.Writer) error, skipped func(name string), use func(*filecopy.Reader) error) error {
+	return piped(fetch, func(r io.Reader) error {
+		tree, err := filecopy.Open(r, false, skipped)
 		if err != nil {
 			return err
 		}
-		name := filecopy.Name(files.Path) // not the name that the instance claims
-		tree.Rename(name)
-		if err := tree.Unpack(absolute); err != nil {
+		if err := use(tree); err != nil {
 			return err
 		}
 		_, err = io.Copy(io.Discard, r) // the node's result follows the archive
@@ -70,13 +82,7 @@ func absolutePath(name string) (string, error) {
 // be compressed.
 func Upload(ctx context.Context, c *client.Client, source, instance string, files client.Copy, streams terminal.Streams) error {
 	if source != "-" {
-		return piped(func(w io.Writer) error { return filecopy.Pack(w, source, files.FollowLink, warnSkipped(streams)) }, func(r io.Reader) error {
-			archive := bufio.NewReader(r)
-			if _, err := archive.Peek(1); err != nil { // a missing source needs no request
-				return err
-			}
-			return c.CopyTo(ctx, instance, files, archive)
-		})
+		return Send(ctx, c, func(w io.Writer) error { return filecopy.Pack(w, source, files.FollowLink, warnSkipped(streams)) }, instance, files)
 	}
 	archive, err := terminal.Interruptible(ctx, func() (io.Reader, error) {
 		in := bufio.NewReader(streams.In)
@@ -89,6 +95,17 @@ func Upload(ctx context.Context, c *client.Client, source, instance string, file
 		return err
 	}
 	return c.CopyTo(ctx, instance, files, archive)
+}
+
+// Send copies the archive of one file or directory, which pack writes, into an instance.
+func Send(ctx context.Context, c *client.Client, pack func(io.Writer) error, instance string, files client.Copy) error {
+	return piped(pack, func(r io.Reader) error {
+		archive := bufio.NewReader(r)
+		if _, err := archive.Peek(1); err != nil { // a missing source needs no request
+			return err
+		}
+		return c.CopyTo(ctx, instance, files, archive)
+	})
 }
 
 // piped connects a writer with a reader, and returns the error that came first.
