@@ -64,11 +64,14 @@ func (r *Repository) BackupDirectory(ctx context.Context, d Directory, tags []st
 	}
 	c.args = append(c.args, "--", path.Base(d.Path))
 	unread := unreadFiles{directory: d}
-	c.problem = unread.take
+	var trouble error
+	c.problem, c.trouble = unread.take, &trouble
 	saved, err := r.backup(ctx, c, size.Bytes, tags, progress)
 	switch {
 	case errors.Is(err, ErrIncomplete) && unread.failed == 0 && unread.vanished > 0 && saved.ID != "":
 		saved.Warnings = append(saved.Warnings, fmt.Sprintf("%d files were deleted while the directory was read", unread.vanished))
+	case errors.Is(err, ErrIncomplete) && trouble != nil: // restic counts the parent snapshot's directories as files
+		return Saved{}, trouble
 	case errors.Is(err, ErrIncomplete):
 		return Saved{}, fmt.Errorf("%w: restic could not read %d files, such as %q; check them and the node's disk", ErrIncomplete, unread.failed, r.excerpt(unread.first))
 	case err != nil:
@@ -133,6 +136,11 @@ func (r *Repository) backup(ctx context.Context, c command, total int64, tags []
 	}
 	if err = r.run(ctx, c); err == nil && saved.ID == "" {
 		err = fmt.Errorf("%w: it did not report a snapshot; try again", ErrFailed)
+	}
+	if saved.ID != "" && (err == nil || errors.Is(err, ErrIncomplete)) {
+		if found, err := r.count(ctx, "snapshots", []string{saved.ID}); found == 0 {
+			return Saved{}, cmp.Or(err, fmt.Errorf("%w: the repository does not list the snapshot that it has accepted; check its server or mount", ErrFailed))
+		}
 	}
 	return saved, err
 }

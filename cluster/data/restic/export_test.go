@@ -27,3 +27,9 @@ func (r *Runner) Hurry(factor int) (start func()) {
 	}
 	return func() { since.CompareAndSwap(nil, new(time.Now())) }
 }
+
+// Minor returns the minor number of restic's version.
+func (r *Runner) Minor(ctx context.Context) int64 {
+	minor, _ := r.version(ctx)
+	return minor
+}

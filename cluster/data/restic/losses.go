@@ -3,6 +3,7 @@ package restic
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -18,6 +19,7 @@ const minHoles = 64 << 20
 type losses struct {
 	links      loss // restic keeps their targets as JSON strings
 	attributes loss // their names are JSON strings too, and the sandbox hides trusted.*
+	security   loss // setting security.* needs CAP_SYS_ADMIN, which the sandbox lacks
 	buffer     []byte
 }
 
@@ -46,12 +48,30 @@ func (l *losses) visit(directory int, prefix, name string, stat *unix.Stat_t) {
 	if err != nil {
 		return
 	}
-	for attribute := range strings.SplitSeq(string(l.buffer[:size]), "\x00") {
-		if !utf8.ValidString(attribute) || strings.HasPrefix(attribute, "trusted.") && !strings.HasPrefix(attribute, "trusted.ciao.") {
-			l.attributes.add(prefix + name)
-			return
-		}
+	names := strings.Split(string(l.buffer[:size]), "\x00")
+	if slices.ContainsFunc(names, unsaved) {
+		l.attributes.add(prefix + name)
 	}
+	if slices.ContainsFunc(names, privileged) {
+		l.security.add(prefix + name)
+	}
+}
+
+func unsaved(attribute string) bool {
+	return !utf8.ValidString(attribute) || strings.HasPrefix(attribute, "trusted.") && !strings.HasPrefix(attribute, "trusted.ciao.")
+}
+
+// privileged leaves out SELinux's label, which a node with SELinux gives to every file.
+func privileged(attribute string) bool {
+	return strings.HasPrefix(attribute, "security.") && attribute != "security.capability" && attribute != "security.selinux"
+}
+
+// otherAttributes completes a warning about attributes that restic cannot set.
+func otherAttributes(minor int64) string {
+	if minor >= 18 {
+		return ""
+	}
+	return "; restic before 0.18 may also leave out the ACLs and other attributes of those files"
 }
 
 // warnings describes the losses for the given minor version of restic.
@@ -62,6 +82,10 @@ func (l *losses) warnings(tree usage.Tree, minor int64) (all []string) {
 	if l.attributes.count > 0 {
 		all = append(all, fmt.Sprintf("extended attributes named trusted.* or not in UTF-8 are not preserved, such as on %.100q (%d files in all)",
 			l.attributes.first, l.attributes.count))
+	}
+	if l.security.count > 0 {
+		all = append(all, fmt.Sprintf("extended attributes named security.* cannot be restored, such as on %.100q (%d files in all)%s",
+			l.security.first, l.security.count, otherAttributes(minor)))
 	}
 	if holes := tree.Bytes - tree.Written; holes >= max(minHoles, tree.Bytes/10) {
 		needs := "quota"

@@ -2,9 +2,12 @@ package restic
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -38,15 +41,16 @@ func (s Snapshot) Tag(key string) string {
 // Listing is the content of a repository.
 type Listing struct {
 	Snapshots []Snapshot // those of Host, the oldest first
-	// Unreadable counts the snapshots that restic could not load. Unless it is zero, a snapshot
-	// that is not listed may still exist.
+	// Unreadable counts the snapshots that are corrupt. Unless it is zero, a snapshot that is not
+	// listed may still exist.
 	Unreadable int
 }
 
 // Snapshots lists the repository.
 func (r *Repository) Snapshots(ctx context.Context) (Listing, error) {
+	var trouble error
 	complained := false
-	c := command{args: []string{"snapshots", "--json"}, problem: func([]byte) bool { complained = true; return false }}
+	c := command{args: []string{"snapshots", "--json"}, trouble: &trouble, problem: func([]byte) bool { complained = true; return false }}
 	output, err := r.read(ctx, c, maxListingMiB)
 	if err != nil {
 		return Listing{}, err
@@ -70,9 +74,41 @@ func (r *Repository) Snapshots(ctx context.Context) (Listing, error) {
 			}
 		}
 	}
+	if l.Unreadable > 0 && trouble != nil {
+		return Listing{}, trouble
+	}
 	l.Snapshots = slices.DeleteFunc(l.Snapshots, func(s Snapshot) bool { return s.Hostname != Host })
 	sorting.SortStable(l.Snapshots, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
 	return l, nil
+}
+
+// count returns how many of some ids, or prefixes of ids, the repository lists among its
+// "snapshots" or "packs".
+func (r *Repository) count(ctx context.Context, kind string, ids []string) (int, error) {
+	if len(ids) == 0 {
+		return 0, nil
+	}
+	missing := slices.Clone(ids)
+	take := func(name []byte) bool {
+		missing = slices.DeleteFunc(missing, func(id string) bool { return len(name) == 64 && string(name[:len(id)]) == id })
+		return true
+	}
+	var err error
+	if r.address.Directory != "" && kind == "snapshots" { // restic would need half a second to derive its key
+		err = r.onMount(ctx, func() error {
+			entries, err := os.ReadDir(filepath.Join(r.address.Directory, kind))
+			for _, entry := range entries {
+				take([]byte(entry.Name()))
+			}
+			return err
+		})
+	} else {
+		err = r.run(ctx, command{args: []string{"list", kind}, lines: take})
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(ids) - len(missing), nil
 }
 
 // Forget removes snapshots, and ignores those that do not exist. Their data stays until Prune.
@@ -83,31 +119,54 @@ func (r *Repository) Forget(ctx context.Context, ids []string) error {
 		}
 	}
 	for some := range slices.Chunk(ids, forgetAtOnce) {
-		if err := r.exclusively(ctx, append([]string{"forget"}, some...)...); err != nil {
+		var trouble error
+		if err := r.exclusively(ctx, command{args: append([]string{"forget"}, some...), trouble: &trouble}); err != nil {
 			return err
+		}
+		// restic may exit with 0 although it could not list, load or remove them.
+		if left, err := r.count(ctx, "snapshots", some); err != nil || left > 0 {
+			return cmp.Or(err, trouble, errNotDeleted)
 		}
 	}
 	return nil
 }
 
-// Prune frees the space that no snapshot uses.
-func (r *Repository) Prune(ctx context.Context) error { return r.exclusively(ctx, "prune") }
+var errNotDeleted = fmt.Errorf("%w: the repository still has files that restic should have deleted; check its permissions and retention rules", ErrFailed)
+
+// Prune frees the space that no snapshot uses, and then verifies the repository's structure.
+func (r *Repository) Prune(ctx context.Context) error {
+	var trouble error
+	if err := r.exclusively(ctx, command{args: []string{"prune"}, trouble: &trouble}); err != nil {
+		return err
+	}
+	left := false // restic exits with 0 although it could not remove packs
+	err := r.exclusively(ctx, command{args: []string{"check"}, lines: func(line []byte) bool {
+		left = left || bytes.Contains(line, []byte("additional files were found"))
+		return false
+	}})
+	if err == nil && left {
+		return cmp.Or(trouble, errNotDeleted)
+	}
+	return err
+}
 
 // Check verifies the repository's structure, and a random share of its data. If it finds damage,
 // the error is ErrDamaged.
 func (r *Repository) Check(ctx context.Context, percent int) error {
-	if percent <= 0 {
-		return r.exclusively(ctx, "check")
+	c := command{args: []string{"check"}}
+	if percent > 0 {
+		c.args = append(c.args, fmt.Sprintf("--read-data-subset=%d%%", min(percent, 100)))
 	}
-	return r.exclusively(ctx, "check", fmt.Sprintf("--read-data-subset=%d%%", min(percent, 100)))
+	return r.exclusively(ctx, c)
 }
 
 // exclusively runs a command whose progress lines begin with the elapsed time: [0:05] 3 / 9 packs.
-func (r *Repository) exclusively(ctx context.Context, args ...string) error {
-	var last string
-	return r.run(ctx, command{args: args, access: removes, lines: func(line []byte) bool {
+func (r *Repository) exclusively(ctx context.Context, c command) error {
+	last, lines := "", c.lines
+	c.access, c.lines = removes, func(line []byte) bool {
 		before := last
 		last = string(line[bytes.IndexByte(line, ']')+1:])
-		return last != before
-	}})
+		return lines != nil && lines(line) || last != before
+	}
+	return r.run(ctx, c)
 }

@@ -1,7 +1,8 @@
 // Package restic runs restic 0.14 or newer in a sandbox. A watchdog stops any command that makes no
 // progress. A failure is one error with its cause and remedy, and without secrets. Locks of killed
 // runs are removed, and those of live ones respected. Commands that only read take no lock, so they
-// work on a full or read-only repository. Start reading at [Runner.Open].
+// work on a full or read-only repository. The result of each change is checked, and damage is
+// reported only with evidence. Start reading at [Runner.Open].
 package restic
 
 import (
@@ -136,6 +137,9 @@ func (r *Repository) Init(ctx context.Context) (created bool, err error) {
 		}
 	}
 	err = r.run(ctx, command{args: []string{"init"}, access: creates, stall: pingLimit})
+	if err == nil {
+		err = r.Ping(ctx)
+	}
 	return err == nil, err
 }
 

@@ -127,6 +127,33 @@ func TestDirectory(t *testing.T) {
 	}
 }
 
+func TestSecurityAttributes(t *testing.T) {
+	t.Parallel()
+	runner, d := restictest.Runner(t), tree(t, random(1<<20))
+	r, odd := open(t, runner, restictest.Directory(t)), d.Source+"/unknown blob:\nquota exceeded"
+	require.NoError(t, errors.Join(os.WriteFile(odd, nil, 0o400), os.Link(d.Source+"/file", d.Source+"/link"), os.Symlink("file", d.Source+"/symlink"),
+		unix.Mkfifo(d.Source+"/pipe", 0o600)))
+	for _, name := range []string{d.Source, d.Source + "/file", odd} {
+		require.NoError(t, unix.Setxattr(name, "security.NTACL", []byte("acl"), 0))
+		if runner.Minor(t.Context()) >= 18 {
+			unix.Setxattr(name, "user.note", []byte("kept"), 0) // if the file system has them
+		}
+	}
+	saved, err := r.BackupDirectory(t.Context(), d, nil, nil)
+	if err != nil || !strings.Contains(fmt.Sprint(saved.Warnings), "security.*") {
+		t.Fatalf("saved %+v, %v", saved, err)
+	}
+	var warning string
+	to := restic.Target{Path: t.TempDir() + "/files", Bytes: saved.Bytes, Warn: func(text string) { warning = text }}
+	require.NoError(t, r.Restore(t.Context(), saved.ID, to, nil))
+	if got, want := describe(t, to.Path), describe(t, d.Source); got != want {
+		t.Errorf("restored\n%s\nwant\n%s", got, want)
+	}
+	if t.Log(warning); runner.Minor(t.Context()) >= 18 && !strings.Contains(warning, "security.NTACL") {
+		t.Error("no warning names the attribute")
+	}
+}
+
 func TestStream(t *testing.T) {
 	t.Parallel()
 	r, data := open(t, restictest.Runner(t), restictest.Directory(t)), random(3<<20)

@@ -1,7 +1,6 @@
 package restic
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,6 +115,8 @@ type Target struct {
 	Path string
 	// Bytes is Saved.Bytes, or Unmeasured. A snapshot with another size is refused.
 	Bytes int64
+	// Warn, if not nil, is told what could not be restored exactly.
+	Warn func(string)
 }
 
 // Sparse reports whether Restore leaves holes in files.
@@ -136,22 +139,16 @@ func (r *Repository) Restore(ctx context.Context, id string, to Target, progress
 	defer os.RemoveAll(scratch)
 	g := growth{directory: scratch, limit: to.Bytes, progress: progress}
 	c := command{
-		args:    []string{"restore", id, "--target", restorePath},
-		mounts:  []sandbox.Mount{{Source: scratch, Target: restorePath, Writable: true}},
-		refuse:  []string{"fallocate"}, // a forged size would fill the disk instantly
-		poll:    g.poll,
-		problem: g.take,
+		args:   []string{"restore", id, "--target", restorePath},
+		mounts: []sandbox.Mount{{Source: scratch, Target: restorePath, Writable: true}},
+		refuse: []string{"fallocate"}, // a forged size would fill the disk instantly
+		poll:   g.poll,
 	}
 	if r.runner.Sparse(ctx) {
 		c.args = append(c.args, "--sparse")
 	}
-	err = r.run(ctx, c)
-	switch {
-	case g.full:
-		return fmt.Errorf("%w: the node's disk is full; free some space there and try again", cluster.ErrNoCapacity)
-	case g.unwritten != "" && errors.Is(err, ErrFailed):
-		return fmt.Errorf("%w: the node cannot create one of its files: %q; use another backup", ErrDamaged, r.excerpt(g.unwritten))
-	case err != nil:
+	warning, err := r.extract(ctx, c)
+	if err != nil {
 		return err
 	}
 	restored := filepath.Join(scratch, filepath.Base(to.Path))
@@ -166,7 +163,33 @@ func (r *Repository) Restore(ctx context.Context, id string, to Target, progress
 	case to.Bytes != Unmeasured && size.Bytes != to.Bytes:
 		return fmt.Errorf("%w: its files have %d bytes instead of %d; use another backup", ErrDamaged, size.Bytes, to.Bytes)
 	}
+	if warning != "" && to.Warn != nil {
+		to.Warn(warning)
+	}
 	return os.Rename(restored, to.Path)
+}
+
+// extract runs `restic restore`. Extended attributes that it cannot set cause only a warning.
+func (r *Repository) extract(ctx context.Context, c command) (warning string, err error) {
+	minor, _ := r.runner.version(ctx) // run reports the error
+	if minor >= 17 {
+		c.args = append(c.args, "--json") // one line for each error, whatever the file's name
+	}
+	pass := func() (t targetErrors, err error) {
+		c.problem = t.take
+		err = r.run(ctx, c)
+		return t, t.explain(r, err)
+	}
+	first, err := pass()
+	if err == nil && first.attributes > 0 && minor >= 18 {
+		// restic skips a file's remaining attributes after an error. This pass downloads no content.
+		c.args = append(c.args, "--overwrite=if-changed", "--include-xattr=user.*", "--include-xattr=system.*", "--include-xattr=security.capability")
+		_, err = pass()
+	}
+	if first.unset.count > 0 {
+		warning = fmt.Sprintf("extended attributes of %d files were not restored, such as %q%s", first.unset.count, r.excerpt(first.unset.first), otherAttributes(minor))
+	}
+	return warning, err
 }
 
 // growth tracks a restore's progress by walking its files, because restic reports nothing before
@@ -178,9 +201,6 @@ type growth struct {
 
 	last usage.Tree
 	next time.Time
-
-	full      bool
-	unwritten string // the first file that restic could not write
 }
 
 func (g *growth) poll() (bool, error) {
@@ -201,14 +221,49 @@ func (g *growth) poll() (bool, error) {
 	return grown, nil
 }
 
-// take keeps errors about the target out of the repository's diagnosis.
-func (g *growth) take(line []byte) bool {
-	if !bytes.Contains(line, []byte(" "+restorePath+"/")) && !bytes.HasSuffix(line, []byte(unix.EPERM.Error())) {
-		return false
+// targetErrors keeps errors about a restore's target out of the repository's diagnosis.
+type targetErrors struct {
+	total      int  // of all errors, as restic counts them
+	attributes int  // errors about extended attributes, which restic reports since 0.17.1
+	unset      loss // those of them that lose an attribute
+
+	full, device bool
+	unwritten    string // the first of the other errors
+}
+
+func (t *targetErrors) take(line []byte) bool {
+	text := message(line)
+	if m := errorCount.FindStringSubmatch(text); m != nil {
+		t.total, _ = strconv.Atoi(m[1])
 	}
-	g.full = g.full || bytes.HasSuffix(line, []byte(unix.ENOSPC.Error())) || bytes.HasSuffix(line, []byte(unix.EDQUOT.Error()))
-	if g.unwritten == "" {
-		g.unwritten = string(line)
+	is := func(errno unix.Errno) bool { return strings.HasSuffix(text, errno.Error()) }
+	switch call, rest, inTarget := strings.Cut(text, " "+restorePath+"/"); {
+	case is(unix.EPERM) && (call == "mknod" || text == unix.EPERM.Error()): // 0.14 does not name the call
+		t.device = true
+	case !inTarget:
+		return false
+	case strings.HasPrefix(call, "xattr.") && !strings.Contains(rest, " system.posix_acl_"): // without its ACL, a file's mode may grant more
+		if t.attributes++; call != "xattr.LRemove" { // SELinux forbids removing the label of a new file
+			t.unset.add(rest)
+		}
+	default:
+		t.full, t.unwritten = t.full || is(unix.ENOSPC) || is(unix.EDQUOT), cmp.Or(t.unwritten, text)
 	}
 	return true
+}
+
+// explain returns the outcome of a run that has ended with err.
+func (t *targetErrors) explain(r *Repository, err error) error {
+	switch {
+	case t.full:
+		return fmt.Errorf("%w: the node's disk is full; free some space there and try again", cluster.ErrNoCapacity)
+	case t.attributes > 0 && t.attributes == t.total:
+		return nil
+	case !errors.Is(err, ErrFailed):
+	case t.device:
+		return fmt.Errorf("%w: it contains a device; use another backup", ErrDamaged)
+	case t.unwritten != "":
+		return fmt.Errorf("%w: the node cannot write a file: %q; check the node's disk, and try again", ErrFailed, r.excerpt(t.unwritten))
+	}
+	return err
 }

@@ -65,6 +65,8 @@ type command struct {
 	problem func([]byte) bool
 	// poll is called regularly, and reports whether there was progress. An error ends the command.
 	poll func() (bool, error)
+	// trouble, if not nil, receives the error of the last failed request, even if restic succeeds.
+	trouble *error
 }
 
 // Writable checks, without opening the repository, that it is not read-only, and that its directory
@@ -88,7 +90,7 @@ func (r *Repository) run(ctx context.Context, c command) error {
 	}
 	began := time.Now()
 	for attempts := 1; ; attempts++ {
-		err := r.attemptAndUnlock(ctx, c)
+		err := r.investigate(ctx, r.attemptAndUnlock(ctx, c))
 		if errors.Is(err, ErrDamaged) {
 			r.runner.caches.clear(r.cache) // the cache may be the damaged part
 		}
@@ -118,7 +120,7 @@ func (r *Repository) attempt(ctx context.Context, c command) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	dog := newWatchdog(r.runner.scaled(cmp.Or(c.stall, stallLimit)), r.runner.now())
-	report := &diagnosis{repository: r, stop: stop, dog: dog, impatient: c.impatient}
+	report := &diagnosis{repository: r, command: c, stop: stop, dog: dog, seen: map[*symptom]error{}}
 
 	program := r.program(c, cache)
 	program.Stdout = &lineWriter{take: func(line []byte) { dog.advance(c.lines != nil && c.lines(line)) }}
@@ -154,6 +156,9 @@ func (r *Repository) attempt(ctx context.Context, c command) error {
 	}
 	helpers.Go(func() { stop(r.watch(ctx, c, dog, way, report)) })
 	err = r.runner.config.Sandbox.Run(ctx, program)
+	if c.trouble != nil {
+		*c.trouble = report.trouble()
+	}
 	switch {
 	case err == nil:
 		return nil

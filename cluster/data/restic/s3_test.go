@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -114,12 +113,6 @@ func TestS3FailsMidway(t *testing.T) {
 	t.Parallel()
 	server := restictest.S3(t)
 	secret := server.Repository.Access.SecretAccessKey
-	refuse := func(status int, code, message string) http.HandlerFunc {
-		return func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(status)
-			fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, message)
-		}
-	}
 	earlier, err := stream(t.Context(), open(t, restictest.Runner(t), server.Repository), []byte("earlier"))
 	require.NoError(t, err)
 	for name, c := range map[string]struct {

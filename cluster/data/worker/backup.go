@@ -178,7 +178,7 @@ func (j job) fetchBackup(ctx context.Context, from task.Repository, part cluster
 		j.report(cluster.CopyProgress{Step: "downloading", Done: done, Total: part.Bytes})
 	}
 	fetch := func(ctx context.Context) error {
-		return repository.Restore(ctx, part.ID, restic.Target{Path: place.Directory, Bytes: part.Bytes}, progress)
+		return repository.Restore(ctx, part.ID, restic.Target{Path: place.Directory, Bytes: part.Bytes, Warn: j.warn}, progress)
 	}
 	switch {
 	case part.Bytes < 0:

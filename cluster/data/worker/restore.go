@@ -154,6 +154,7 @@ func (j job) stage(ctx context.Context, request task.Restore, staging string) (j
 		one.report = func(p cluster.CopyProgress) {
 			j.report(cluster.CopyProgress{Step: "restoring", Done: done + min(p.Done, part.Bytes), Total: total})
 		}
+		one.warn = func(text string) { record.Warnings = append(record.Warnings, describePart(part.Part)+": "+text) }
 		one.report(cluster.CopyProgress{})
 		if err := one.stagePart(ctx, request, &record.Parts[n], filepath.Join(staging, strconv.Itoa(n))); err != nil {
 			return record, err

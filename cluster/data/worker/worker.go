@@ -117,6 +117,7 @@ type job struct {
 	host   driver.Host
 	tenant string
 	report task.Report
+	warn   func(string) // set while a part is restored
 
 	keepTrash bool // makeRoom evicts no deleted data
 }
