@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
+	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -28,7 +29,7 @@ import (
 // until a repository is used.
 func (e Environment) clusterBackups(authority *certs.Authority, vault *secret.Vault, files archiveFiles, tasks task.Runner) *clusterbackup.Manager {
 	runner := sync.OnceValues(func() (*restic.Runner, error) {
-		return newRestic(filepath.Join(e.Config.Controller.Directory, "restic"), sandbox.ControllerMark(e.Config.Name), e.Config.TimeScale)
+		return newRestic(filepath.Join(e.Config.Controller.Directory, "restic"), sandbox.ControllerMark(e.Config.Name), e.Config.Network, e.Config.TimeScale)
 	})
 	open := func(settings task.Repository) (clusterbackup.Restic, error) {
 		if err := restic.Available(); err != nil {
@@ -44,12 +45,12 @@ func (e Environment) clusterBackups(authority *certs.Authority, vault *secret.Va
 }
 
 // newRestic returns a runner of restic for a machine that need not be a node.
-func newRestic(directory, mark string, timeScale float64) (*restic.Runner, error) {
+func newRestic(directory, mark string, network config.Network, timeScale float64) (*restic.Runner, error) {
 	if os.Geteuid() != 0 {
 		return nil, fmt.Errorf("%w: restic's sandbox needs a controller that runs as root", cluster.ErrPermission)
 	}
 	box, err := sandbox.Open(filepath.Join(directory, "sandbox"), mark)
-	return restic.New(restic.Config{Sandbox: box, Directory: directory, TimeScale: timeScale}), err
+	return restic.New(restic.Config{Sandbox: box, Directory: directory, Network: proxy.Network{Upstream: s3Proxy(network)}, TimeScale: timeScale}), err
 }
 
 // Prove returns proof that the sender of a request can read this machine's CA key.

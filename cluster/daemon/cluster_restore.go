@@ -49,11 +49,11 @@ type Archive struct {
 func (a *Archive) Origin() string { return a.Source.Address + " " + a.ID }
 
 // Open selects the backup, and returns its cluster file. It keeps caches in directory.
-func (a *Archive) Open(ctx context.Context, directory string, timeScale float64) (settings []byte, err error) {
+func (a *Archive) Open(ctx context.Context, directory string, network config.Network, timeScale float64) (settings []byte, err error) {
 	if err := restic.Available(); err != nil {
 		return nil, err
 	}
-	runner, err := newRestic(directory, restoreMark, timeScale)
+	runner, err := newRestic(directory, restoreMark, network, timeScale)
 	if err != nil {
 		return nil, err
 	}

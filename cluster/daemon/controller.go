@@ -198,7 +198,7 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 		},
 	}}
 	both.members = d.newMembers(db, both.replica, both.Controller.RevokeIdentity)
-	both.certificates.DNSHook = e.Config.Ingress.DNSHook
+	both.certificates.DNSHook, both.certificates.Proxy = e.Config.Ingress.DNSHook, *outboundProxy(e.Config.Network)
 	if host := e.Config.Web.Host(); host != "" { // cookies reach every port, so it is reserved wherever the daemon listens
 		both.certificates.WebHost, both.certificates.WebElsewhere = host, !e.Config.Web.OnIngress()
 	}

@@ -249,7 +249,7 @@ func (n node) edition(more ...any) (string, error) {
 		return "", fmt.Errorf("look at this program, which CNCIs run too: %w", err)
 	}
 	used := n.Config
-	used.Scheduler = config.Scheduler{}
+	used.Scheduler, used.Network.Proxy, used.Network.NoProxy = config.Scheduler{}, "", nil
 	used.Controller, used.Web, used.Ingress, used.Network.Open = config.Controller{}, config.Web{}, config.Ingress{}, nil
 	settings, err := config.Format(used)
 	if err != nil {
@@ -263,6 +263,7 @@ func (n node) edition(more ...any) (string, error) {
 // agentFile writes the cluster file of one agent: the node's own, with the part for the agent.
 func (n node) agentFile(agent cnci.Agent) (string, error) {
 	own := n.Config
+	own.Network.Proxy, own.Network.NoProxy = "", nil // an agent has no use for the password
 	own.CNCI = config.CNCI{Instance: agent.Instance, Directory: agent.Directory, Certificate: agent.Certificate, Key: agent.Key}
 	data, err := config.Format(own)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"net/http"
+	"net/url"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
@@ -30,6 +31,8 @@ func (e Environment) users(db *store.DB, vault user.Vault, revoked *certs.Revoca
 // issuerTransport returns the transport for requests to the OIDC issuer.
 func (e Environment) issuerTransport() (*http.Transport, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
+	proxyFor := outboundProxy(e.Config.Network).ProxyFunc()
+	transport.Proxy = func(r *http.Request) (*url.URL, error) { return proxyFor(r.URL) }
 	if e.Config.Web.OIDC.CA == "" {
 		return transport, nil
 	}

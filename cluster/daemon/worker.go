@@ -49,5 +49,6 @@ func (n node) restic(box *sandbox.Sandbox, volumes *local.Driver) (*restic.Runne
 	}
 	// A full disk must not keep the launcher from starting. The runner creates the directory again.
 	caches, _ := volumes.Area(worker.CacheArea)
-	return restic.New(restic.Config{Sandbox: box, Directory: caches, Network: proxy.Network{Blocked: blocked, Allowed: allowed}, TimeScale: n.Config.TimeScale}), nil
+	reach := proxy.Network{Blocked: blocked, Allowed: allowed, Upstream: s3Proxy(n.Config.Network)}
+	return restic.New(restic.Config{Sandbox: box, Directory: caches, Network: reach, TimeScale: n.Config.TimeScale}), nil
 }

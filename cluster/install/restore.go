@@ -21,7 +21,7 @@ type Archive interface {
 	// Origin identifies the backup that is being restored.
 	Origin() string
 	// Open returns the cluster file of the backup. It may keep files in the directory.
-	Open(ctx context.Context, directory string, timeScale float64) ([]byte, error)
+	Open(ctx context.Context, directory string, network config.Network, timeScale float64) ([]byte, error)
 	// Occupied reports whether the store that a cluster file names exists.
 	Occupied(context.Context, config.Cluster) (bool, error)
 	// Restore replaces the machine's store, CA and images, and returns a report.
@@ -67,7 +67,8 @@ func (m Machine) restore(ctx context.Context, first First) (report []string, err
 	defer func() {
 		err = errors.Join(err, archive.Close(context.WithoutCancel(ctx)), os.RemoveAll(m.state(restoreCaches)))
 	}()
-	saved, err := archive.Open(ctx, m.state(restoreCaches), TimeScale())
+	own, _ := config.Load(m.ClusterFile()) // a new machine has none, and settle reports a bad one
+	saved, err := archive.Open(ctx, m.state(restoreCaches), own.Network, TimeScale())
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"golang.org/x/net/http/httpproxy"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
@@ -31,6 +32,8 @@ type Config struct {
 	WebHost      string   // canonical host of the web UI, which no tenant can use
 	WebElsewhere bool     // the ingress does not serve that host
 	Resolver     Resolver // nil is the machine's
+
+	Proxy httpproxy.Config // for the CA and the hook
 }
 
 // Resolver looks names up, as net.Resolver does.

@@ -259,6 +259,14 @@ func TestHookIsConfined(t *testing.T) {
 	includes(t, fmt.Sprint(m.runHook(t.Context(), "cleanup", state.ACMERecord{})), "did not finish in time")
 }
 
+func TestHookGetsAHomeAndTheProxy(t *testing.T) {
+	t.Setenv("HOME", "")
+	m := &manager{Config: Config{DNSHook: filepath.Join(t.TempDir(), "hook")}}
+	m.Proxy.HTTPSProxy = "http://me:hunter2@proxy.test"
+	acmetest.WriteScript(t, m.DNSHook, "#!/bin/sh\necho $https_proxy $HOME; exit 1\n")
+	includes(t, fmt.Sprint(m.runHook(t.Context(), "present", state.ACMERecord{})), "http://me:***@proxy.test /")
+}
+
 func TestEveryWorkingProxyConfirms(t *testing.T) {
 	w := newWorld(t, acmetest.Options{})
 	a := &attempt{manager: &manager{env: loop.Env{Store: w.db}}, start: start{order: state.ACMEOrder{Name: shop}}}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/user"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,7 +29,7 @@ func (m *manager) runHook(ctx context.Context, action string, record state.ACMER
 	defer cancel()
 	var output tail
 	command := exec.CommandContext(ctx, m.DNSHook, action, record.Name, record.Value)
-	command.Dir, command.Env, command.Stdout, command.Stderr = "/", hookEnvironment(), &output, &output
+	command.Dir, command.Env, command.Stdout, command.Stderr = "/", m.hookEnvironment(), &output, &output
 	defer child.Tie(command)()
 	command.SysProcAttr.Setpgid = true
 	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
@@ -40,20 +42,36 @@ func (m *manager) runHook(ctx context.Context, action string, record state.ACMER
 		err = errors.New("it did not finish in time")
 	}
 	if len(output) > 0 {
-		err = fmt.Errorf("%w: %s", err, output)
+		err = fmt.Errorf("%w: %s", err, m.withoutProxyPassword(string(output)))
 	}
 	return fmt.Errorf("%w: %s %s: %w", errHook, m.DNSHook, action, err)
 }
 
 // hookEnvironment passes on only what a program needs to find its files and to reach an API.
-func hookEnvironment() []string {
+func (m *manager) hookEnvironment() []string {
 	environment := []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
-	for _, name := range []string{"HOME", "HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "NO_PROXY", "no_proxy"} {
-		if value, ok := os.LookupEnv(name); ok {
-			environment = append(environment, name+"="+value)
+	if home := os.Getenv("HOME"); home != "" {
+		environment = append(environment, "HOME="+home)
+	} else if account, err := user.Current(); err == nil { // systemd sets none for root's services
+		environment = append(environment, "HOME="+account.HomeDir)
+	}
+	for name, value := range map[string]string{"HTTPS_PROXY": m.Proxy.HTTPSProxy, "HTTP_PROXY": m.Proxy.HTTPProxy, "NO_PROXY": m.Proxy.NoProxy} {
+		if value != "" {
+			environment = append(environment, name+"="+value, strings.ToLower(name)+"="+value)
 		}
 	}
 	return environment
+}
+
+// withoutProxyPassword redacts a hook's output, because programs quote a proxy that fails.
+func (m *manager) withoutProxyPassword(output string) string {
+	for _, proxy := range []string{m.Proxy.HTTPSProxy, m.Proxy.HTTPProxy} {
+		login := proxy[:strings.LastIndex(proxy, "@")+1]
+		if _, password, found := strings.Cut(login[strings.LastIndex(login, "/")+1:], ":"); found {
+			output = strings.ReplaceAll(output, password, "***@")
+		}
+	}
+	return output
 }
 
 // tail keeps the end of a program's output.

@@ -30,12 +30,14 @@ type session struct {
 }
 
 func (m *manager) connect(settings cluster.Ingress) *session {
-	s := &session{own: &http.Transport{Proxy: http.ProxyFromEnvironment}, other: &http.Transport{Proxy: http.ProxyFromEnvironment}}
+	proxyFor := m.Proxy.ProxyFunc()
+	via := func(r *http.Request) (*url.URL, error) { return proxyFor(r.URL) }
+	s := &session{own: &http.Transport{Proxy: via}, other: &http.Transport{Proxy: via}}
 	if u, err := url.Parse(directory(settings)); err == nil && settings.ACMECA != "" {
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM([]byte(settings.ACMECA))
 		s.host, s.own.TLSClientConfig = u.Hostname(), &tls.Config{RootCAs: roots}
-		if proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: u}); proxy != nil {
+		if proxy, _ := proxyFor(u); proxy != nil {
 			s.own.DialTLSContext = new(tls.Dialer).DialContext // the system's roots verify an https:// proxy
 		}
 	}

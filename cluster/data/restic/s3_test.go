@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"net/url"
 	"strings"
@@ -78,6 +79,31 @@ func TestS3(t *testing.T) {
 			t.Errorf("%s: read %d bytes, %v", address, len(got), err)
 		}
 	}
+}
+
+func TestS3BehindAProxy(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	server, config := restictest.S3(t), restictest.Config(t)
+	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		far, err := net.Dial("tcp", server.Address)
+		if err != nil || r.RequestURI != restictest.Host+":443" {
+			t.Errorf("%s: %v", r.RequestURI, err)
+			return
+		}
+		near, _, _ := http.NewResponseController(w).Hijack()
+		defer near.Close()
+		io.WriteString(near, "HTTP/1.0 200 Connection established\r\n\r\n")
+		go func() { io.Copy(far, near); far.Close() }()
+		io.Copy(near, far)
+	}))
+	defer upstream.Close()
+	config.Network.Upstream.For = func(*url.URL) (*url.URL, error) { return url.Parse(upstream.URL) }
+	config.Network.Lookup = func(context.Context, string) ([]netip.Addr, error) { return nil, nil }
+	settings := server.Repository
+	settings.Address = strings.Replace(settings.Address, server.Address, restictest.Host, 1)
+	_, err := stream(t.Context(), open(t, restic.New(config), settings), random(1<<20))
+	require.NoError(t, err)
 }
 
 func TestS3WrongSettings(t *testing.T) {

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -30,6 +31,7 @@ const (
 // process. That is right for isolated nodes too, whose own namespaces reach only the control plane.
 type Network struct {
 	Blocked, Allowed []netip.Prefix // network.blocked and network.allowed of the cluster file
+	Upstream         Upstream
 
 	// Tests replace these.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -71,27 +73,42 @@ func (n Network) links() (prefixes []netip.Prefix, err error) {
 	return prefixes, err
 }
 
-// connect dials one of a host's permitted addresses. Errors do not reveal those addresses.
-func (p *Proxy) connect(ctx context.Context, host string) (net.Conn, error) {
+// direct dials one of a host's permitted addresses. Errors do not reveal those addresses.
+func (p *Proxy) direct(ctx context.Context, host string) (net.Conn, error) {
 	found, err := p.Network.lookup(ctx, host)
 	if err != nil || len(found) == 0 {
 		return nil, fmt.Errorf("%w: the node cannot resolve %s; check the repository's address", ErrUnreachable, host)
 	}
-	permitted, err := p.permitted(host, found)
+	permitted, err := p.permitted(host, found, p.Machines)
 	if err != nil {
 		return nil, err
 	}
-	for _, ip := range alternate(permitted) {
-		var server net.Conn
-		if server, err = p.Network.dial(ctx, netip.AddrPortFrom(ip, p.Address.Port)); err == nil {
-			return server, nil
+	server, err := p.Network.dialAny(ctx, permitted, p.Address.Port)
+	if err != nil {
+		return nil, fmt.Errorf("%w: port %d of %s: %s; check the repository's address, and that the server runs", ErrUnreachable, p.Address.Port, host, reason(err))
+	}
+	return server, nil
+}
+
+// dialAny connects to one of the addresses, of which there is at least one.
+func (n Network) dialAny(ctx context.Context, addresses []netip.Addr, port uint16) (conn net.Conn, err error) {
+	for _, ip := range alternate(addresses) {
+		if conn, err = n.dial(ctx, netip.AddrPortFrom(ip.Unmap(), port)); err == nil {
+			break
 		}
 	}
-	reason := "no answer"
+	return conn, err
+}
+
+// reason says why a connection has failed, without its addresses.
+func reason(err error) string {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		reason = errno.Error()
+		return errno.Error()
 	}
-	return nil, fmt.Errorf("%w: port %d of %s: %s; check the repository's address, and that the server runs", ErrUnreachable, p.Address.Port, host, reason)
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return "its certificate is not trusted"
+	}
+	return "no answer"
 }
 
 // alternate picks the first few addresses. The second is of the other family, in case one is
@@ -104,7 +121,7 @@ func alternate(all []netip.Addr) []netip.Addr {
 }
 
 // permitted returns at least one of the addresses, or an error.
-func (p *Proxy) permitted(host string, found []netip.Addr) ([]netip.Addr, error) {
+func (p *Proxy) permitted(host string, found, machines []netip.Addr) ([]netip.Addr, error) {
 	addresses := make([]netip.Addr, len(found))
 	for i, ip := range found {
 		addresses[i] = ip.Unmap()
@@ -117,7 +134,7 @@ func (p *Proxy) permitted(host string, found []netip.Addr) ([]netip.Addr, error)
 		return nil, fmt.Errorf("%w: list the node's own networks: %w", ErrUnreachable, err)
 	}
 	closed := slices.Concat(network.NeverForwarded(), p.Network.Blocked, links)
-	for _, machine := range p.Machines {
+	for _, machine := range machines {
 		machine = machine.Unmap()
 		closed = append(closed, netip.PrefixFrom(machine, machine.BitLen()))
 	}

@@ -1,7 +1,7 @@
 // Package proxy is restic's only network access from its sandbox. It connects only to the server of
 // one repository. For a tenant's repository, it also refuses addresses that the tenant's instances
 // could not reach. It resolves a name once for each connection, and dials the address that it has
-// checked. Start reading at [Proxy].
+// checked, also through an upstream proxy. Start reading at [Proxy].
 package proxy
 
 import (

@@ -108,6 +108,13 @@ func TestAddresses(t *testing.T) {
 		"192.0.2.99", "10.9.2.99", "2001:db8:1::99", // the machine's links
 		"198.51.100.1", "10.9.1.1", // network.blocked
 	}
+	for _, ip := range append(closed, upstreamIP) {
+		w := newWorld(t, "s3:https://s3.example.test/shop", hello, ip)
+		w.Network.Upstream = upstream(false)
+		if _, err := w.connect(t.Context(), "s3.example.test"); !errors.Is(err, ErrRefused) || len(w.dialled) > 0 {
+			t.Errorf("%s through a proxy: dialled %v, got %v", ip, w.dialled, err)
+		}
+	}
 	for _, ip := range slices.Concat(open, closed) {
 		for _, trusted := range []bool{false, true} {
 			w := newWorld(t, "s3:https://s3.example.test/shop", hello, ip)
@@ -181,6 +188,55 @@ func TestUnreachable(t *testing.T) {
 		stop()
 		if !errors.Is(errors.Join(w.failures...), ErrUnreachable) || len(w.dialled) != dials || dials > 0 && w.dialled[1] != "[2001:db8:2::1]:443" {
 			t.Errorf("%q: dialled %v, failures %v", answer, w.dialled, w.failures)
+		}
+	}
+}
+
+const upstreamIP = "203.0.113.80"
+
+func upstream(optional bool) Upstream {
+	return Upstream{Optional: optional, For: func(*url.URL) (*url.URL, error) { return url.Parse("http://me:hunter2@" + upstreamIP + ":3128") }}
+}
+
+func TestUpstream(t *testing.T) {
+	const ok, via = "HTTP/1.1 200 OK", upstreamIP + ":3128"
+	for name, c := range map[string]struct {
+		trusted, optional bool
+		resolved, answer  string
+		dialled, asked    string
+		want              error
+	}{
+		"an operator's name":   {trusted: true, answer: ok, dialled: via, asked: "s3.example.test:443"},
+		"a tenant's name":      {resolved: "10.0.0.1 2001:db8:2::1", answer: ok, dialled: via, asked: "[2001:db8:2::1]:443"},
+		"an unchecked name":    {want: ErrUnreachable},
+		"an allowed network":   {resolved: "10.9.3.4", dialled: "10.9.3.4:443"},
+		"a wrong password":     {trusted: true, answer: "HTTP/1.1 407 hunter2", dialled: via, asked: "s3.example.test:443", want: ErrRefused},
+		"not HTTP":             {trusted: true, answer: "hunter2", dialled: via, asked: "s3.example.test:443", want: ErrUnreachable},
+		"a required proxy":     {resolved: "203.0.113.9", answer: "HTTP/1.1 403 No", dialled: via, asked: "203.0.113.9:443", want: ErrRefused},
+		"an optional proxy":    {optional: true, resolved: "203.0.113.9", answer: "HTTP/1.1 403 No", dialled: via + " 203.0.113.9:443", asked: "203.0.113.9:443"},
+		"optional, but closed": {optional: true, resolved: "10.0.0.1", want: ErrRefused},
+	} {
+		var asked string
+		var serving sync.WaitGroup
+		w := newWorld(t, "s3:https://s3.example.test/shop", func() (net.Conn, error) {
+			near, far := net.Pipe()
+			serving.Go(func() {
+				defer far.Close()
+				if r, err := http.ReadRequest(bufio.NewReader(far)); err == nil && r.Header.Get("Proxy-Authorization") == "Basic bWU6aHVudGVyMg==" {
+					asked = r.RequestURI
+					io.WriteString(far, c.answer+"\r\n\r\n")
+				}
+			})
+			return near, nil
+		}, c.resolved)
+		w.Trusted, w.Network.Upstream = c.trusted, upstream(c.optional)
+		conn, err := w.connect(t.Context(), "s3.example.test")
+		if err == nil {
+			conn.Close()
+		}
+		serving.Wait()
+		if !errors.Is(err, c.want) || strings.Join(w.dialled, " ") != c.dialled || asked != c.asked || strings.Contains(fmt.Sprint(err), "hunter2") {
+			t.Errorf("%s: dialled %v, asked for %q, got %v", name, w.dialled, asked, err)
 		}
 	}
 }

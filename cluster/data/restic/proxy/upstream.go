@@ -1,0 +1,141 @@
+package proxy
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster/network"
+)
+
+const tunnelTimeout = 10 * time.Second
+
+// Upstream is the HTTP proxy through which a machine reaches HTTPS servers. Tenants read the
+// errors, so these contain neither its URL nor any text that it sends.
+type Upstream struct {
+	// For returns the proxy for a server, or nil. A nil function means that there is no proxy.
+	For func(server *url.URL) (*url.URL, error)
+	// Optional allows a direct connection if the proxy makes none.
+	Optional bool
+}
+
+// connect connects to a host of the repository.
+func (p *Proxy) connect(ctx context.Context, host string) (net.Conn, error) {
+	upstream := p.Network.Upstream
+	if upstream.For == nil || p.Address.Plain || p.Address.Loopback() {
+		return p.direct(ctx, host)
+	}
+	via, err := upstream.For(&url.URL{Scheme: "https", Host: p.withPort(host)})
+	if err != nil || via == nil {
+		return p.direct(ctx, host)
+	}
+	server, err := p.through(ctx, via, host)
+	if err != nil && upstream.Optional {
+		if server, err := p.direct(ctx, host); err == nil {
+			return server, nil
+		}
+	}
+	return server, err
+}
+
+func (p *Proxy) withPort(host string) string {
+	return net.JoinHostPort(host, strconv.Itoa(int(p.Address.Port)))
+}
+
+// through connects through an upstream proxy. That never gets the name of an untrusted host, which
+// it might resolve to another address than the one that was checked.
+func (p *Proxy) through(ctx context.Context, via *url.URL, host string) (server net.Conn, err error) {
+	proxies, err := p.Network.lookup(ctx, via.Hostname())
+	if err != nil || len(proxies) == 0 {
+		return nil, unusable("its name does not resolve")
+	}
+	if p.Trusted {
+		return p.tunnel(ctx, via, proxies, host)
+	}
+	found, err := p.Network.lookup(ctx, host)
+	if err != nil || len(found) == 0 {
+		return nil, fmt.Errorf("%w: the node cannot resolve %s; check the address, or ask an operator to create the repository, so that the node's proxy resolves it",
+			ErrUnreachable, host)
+	}
+	permitted, err := p.permitted(host, found, slices.Concat(p.Machines, proxies))
+	if err != nil {
+		return nil, err
+	}
+	// network.allowed opens the node's private networks, which may not be those of the proxy.
+	if permitted = outside(permitted, network.PrivateRanges(nil)); len(permitted) == 0 {
+		return p.direct(ctx, host)
+	}
+	for _, ip := range alternate(permitted) {
+		if server, err = p.tunnel(ctx, via, proxies, ip.String()); err == nil {
+			break
+		}
+	}
+	return server, err
+}
+
+// tunnel asks the proxy at one of some addresses for a connection to a host.
+func (p *Proxy) tunnel(ctx context.Context, via *url.URL, proxies []netip.Addr, host string) (net.Conn, error) {
+	usual, known := map[string]string{"http": "80", "https": "443"}[via.Scheme]
+	port, err := strconv.ParseUint(cmp.Or(via.Port(), usual), 10, 16)
+	if err != nil || !known {
+		return nil, unusable("its URL is not that of an HTTP proxy")
+	}
+	conn, err := p.Network.dialAny(ctx, proxies, uint16(port))
+	if err != nil {
+		return nil, unusable(reason(err))
+	}
+	if via.Scheme == "https" {
+		conn = tls.Client(conn, &tls.Config{ServerName: via.Hostname()})
+	}
+	status, err := requestTunnel(ctx, conn, via.User, p.withPort(host))
+	if err == nil && status/100 == 2 {
+		return conn, nil
+	}
+	conn.Close()
+	class, remedy := ErrUnreachable, "check the repository's address, and that the server runs"
+	switch {
+	case err != nil:
+		return nil, unusable(reason(err))
+	case status == http.StatusProxyAuthRequired:
+		class, remedy = ErrRefused, "an operator must check the user and password in network.proxy"
+	case status == http.StatusForbidden && p.Trusted:
+		class, remedy = ErrRefused, "allow the server in the proxy, or add it to network.no_proxy"
+	case status == http.StatusForbidden:
+		class, remedy = ErrRefused, "if the proxy allows servers only by name, an operator must create the repository"
+	}
+	return nil, fmt.Errorf("%w: the node's proxy answers %d %s; %s", class, status, http.StatusText(status), remedy)
+}
+
+// requestTunnel sends CONNECT. Nothing follows the response, because a TLS client speaks first.
+func requestTunnel(ctx context.Context, conn net.Conn, user *url.Userinfo, server string) (status int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, tunnelTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: server}, Host: server, Header: http.Header{}}
+	if password, _ := user.Password(); user != nil {
+		request.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
+	}
+	if err := request.Write(conn); err != nil {
+		return 0, err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxRequest)), request)
+	if err != nil {
+		return 0, err
+	}
+	return response.StatusCode, nil
+}
+
+func unusable(why string) error {
+	return fmt.Errorf("%w: the node cannot use its proxy: %s; an operator must check network.proxy in its cluster file", ErrUnreachable, why)
+}
