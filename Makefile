@@ -17,7 +17,7 @@ QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # Commands run as root in this environment. All variables are named, because sudo-rs, which newer Ubuntus have, ignores -E.
-SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(shell compgen -e | paste -sd,),GOFLAGS,GORACE,CGO_ENABLED,REQUIRE,TIER,CIAO_TEST_ENGINE env 'PATH=$(PATH)' 'HOME=$(HOME)')
+SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(shell compgen -e | paste -sd,),GOFLAGS,GORACE,CGO_ENABLED,REQUIRE,TIER,CIAO_TEST_ENGINE,CIAO_TEST_RESTIC env 'PATH=$(PATH)' 'HOME=$(HOME)')
 
 .PHONY: help
 help: ## Show this list

@@ -70,8 +70,10 @@ COMPOSE_TEST = ComposeMounts
 test-engine-29-containerd: DRIVER_TESTS = ^Test
 test-engine-29-containerd: COMPOSE_TEST = Compose
 
-.PHONY: test-newest newest-engines test-qemu $(NEWEST)
-test-newest: $(NEWEST) test-qemu ## Repeat the tests of the drivers with Docker 26, 28 and 29, and with the newest QEMU
+RESTICS = $(addprefix test-restic-,newest 0.18 0.14)
+
+.PHONY: test-newest newest-engines test-qemu $(NEWEST) $(RESTICS)
+test-newest: $(NEWEST) test-qemu $(RESTICS) ## Repeat tests with Docker 26, 28 and 29, the newest QEMU, and three versions of restic
 
 newest-engines:
 	@singlevm/systemtest/newest bin/newest docker-{26,28,29}
@@ -86,6 +88,11 @@ $(NEWEST): test-engine-%: newest-engines
 test-qemu:
 	@singlevm/systemtest/newest bin/newest qemu
 	@PATH="$$PWD/bin/newest/qemu/bin:$$PATH" $(SELECT) TIER=slow PKG='./cluster/driver/vm/... ./cluster/storage/local ./ccloudvm/...'
+
+$(RESTICS): test-restic-%:
+	@singlevm/systemtest/newest bin/newest restic-$*
+	@bin/newest/restic-$*/bin/restic version
+	@CIAO_TEST_RESTIC=$* $(SELECT) TIER=slow KIND=package PKG='./cluster/data/restic ./cluster/data/worker'
 
 .PHONY: fuzz
 fuzz: ## Run each fuzz target for FUZZTIME (1m)
@@ -149,4 +156,4 @@ ALIASES := $(patsubst alias.%,test-%,$(filter alias.%,$(.VARIABLES)))
 .PHONY: $(ALIASES)
 $(ALIASES): test-%: ; @$(SELECT) $(alias.$*)
 
-$(ALIASES) $(NEWEST) test-qemu test-systems: test-deps bin/testmachine test-images
+$(ALIASES) $(NEWEST) $(RESTICS) test-qemu test-systems: test-deps bin/testmachine test-images

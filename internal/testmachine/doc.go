@@ -12,6 +12,7 @@
 //
 // CIAO_TEST_ENGINE selects an engine of bin/newest and its image store, as in 26/graph or
 // 28/containerd. The command is not run if the engine reports another version or store.
+// CIAO_TEST_RESTIC selects a restic of bin/newest: 0.14, 0.18 or newest.
 //
 // The command's first process is in new namespaces (namespaces(7)). /run, /tmp, /var/log and the
 // directories of Docker and ciao are empty, and /etc is a copy without ciao's files. They are kept

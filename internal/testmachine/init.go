@@ -136,6 +136,9 @@ func furnish(dir, program string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts to ourselves: %w", err)
 	}
+	if err := chooseRestic(); err != nil {
+		return err
+	}
 	if err := hideUselessKVM(); err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func openHistory(ctx context.Context, tier require.Tier) (*history, error) {
 		return nil, err
 	}
 	state, err := exec.CommandContext(ctx, "sh", "-ec", `git rev-parse 'HEAD^{tree}'; git diff --no-ext-diff --binary HEAD
-		git ls-files -z --others --exclude-standard | xargs -0r sha256sum 2>&1 || true; go version; echo "$CIAO_TEST_ENGINE"`).Output()
+		git ls-files -z --others --exclude-standard | xargs -0r sha256sum 2>&1 || true; go version; echo "$CIAO_TEST_ENGINE$CIAO_TEST_RESTIC"`).Output()
 	if err != nil {
 		return nil, fmt.Errorf("identify the source, which must be a git checkout: %w", err)
 	}
