@@ -49,13 +49,11 @@ func changeable(tx store.Tx, tenant, ref string) (cluster.Instance, error) {
 	if err != nil {
 		return i, state.NoSuch("instance", ref)
 	}
-	switch {
+	switch busy := state.InstanceActivities(tx, i).Refuse(state.OpRemount); {
 	case i.Service != "" && !i.Member.Kept:
 		return i, fmt.Errorf("%w: instance %s gets its volumes from service %s; edit the volumes of its workload", cluster.ErrConflict, i.Name, state.ServiceName(tx, i.Service))
-	case i.Arriving != "":
-		return i, state.CheckArrived(i.Arriving, "instance "+i.Name)
-	case i.Resuming:
-		return i, state.Conflictf("instance %s has just moved to another node; try again when it has resumed", i.Name)
+	case busy != nil:
+		return i, busy
 	case state.Ended(i.State), i.Kind == cluster.KindVM && state.Runs(i):
 		return i, nil
 	case i.Kind == cluster.KindVM:

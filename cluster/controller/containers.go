@@ -65,7 +65,7 @@ func (c *Controller) askContainer(ctx context.Context, scope, ref, ability strin
 		return fmt.Errorf("%w: instance %s is a %s, and only containers %s", cluster.ErrInvalid, instance.Name, instance.Kind, ability)
 	case open.Signal != nil && instance.State == cluster.Stopping: // SIGKILL cuts its grace period short
 	default:
-		if err := needsActive(instance, "only active ones "+ability); err != nil {
+		if err := c.needsActive(instance, "only active ones "+ability); err != nil {
 			return err
 		}
 	}

@@ -99,10 +99,8 @@ func checkResizable(r store.Reader, i cluster.Instance, to cluster.Size) error {
 	case to == i.Spec.Requirements.Size():
 	case i.Replacement != "" || i.Replaces != "":
 		return state.Conflictf("it is moving to another node; wait until that has finished")
-	case i.Restoring != "":
-		return state.BeingRestored(r, i.Restoring, "instance", i.Name)
-	case i.Resize.Pending():
-		return state.Conflictf("it is already being resized; wait until that has finished")
+	default:
+		return state.InstanceActivities(r, i).Refuse(state.OpResize)
 	}
 	return nil
 }

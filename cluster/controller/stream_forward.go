@@ -21,7 +21,7 @@ func (c *Controller) OpenForward(ctx context.Context, scope, ref string, port ui
 	return c.forward(ctx, port, func(r store.Reader) ([]cluster.Instance, error) {
 		instance, _, err := findInstance(r, scope, ref)
 		if err == nil {
-			err = needsActive(instance, "only an active one accepts connections")
+			err = c.needsActive(instance, "only an active one accepts connections")
 		}
 		return []cluster.Instance{instance}, err
 	})

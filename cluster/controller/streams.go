@@ -79,7 +79,7 @@ func (c *Controller) OpenExec(ctx context.Context, scope, ref string, request Ex
 	}
 	instance, err := c.target(ctx, scope, ref)
 	if err == nil {
-		err = needsActive(instance, "commands run only in an active one")
+		err = c.needsActive(instance, "commands run only in an active one")
 	}
 	if err != nil {
 		return nil, err
@@ -138,14 +138,14 @@ func (r ExecRequest) validate() error {
 	return spec.WithDefaults().Validate()
 }
 
-func needsActive(i cluster.Instance, rule string) error {
+func (c *Controller) needsActive(i cluster.Instance, rule string) error {
 	switch i.State {
 	case cluster.Active:
 		return nil
 	case cluster.Missing:
 		return nodeMissing(i)
 	}
-	if err := state.CheckArrived(i.Arriving, "instance "+i.Name); err != nil {
+	if err := state.InstanceActivities(c.View(), i).Refuse(state.OpStream); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: instance %s is %s, and %s; wait for it (`ciao wait instance`), or start it if it was stopped (`ciao start instance`)", cluster.ErrConflict, i.Name, i.State, rule)
@@ -160,7 +160,7 @@ func (c *Controller) open(ctx context.Context, instance cluster.Instance, open p
 	if c.address == "" {
 		return nil, fmt.Errorf("%w: nodes cannot reach this controller: an operator must set controller.address in the cluster file", cluster.ErrUnavailable)
 	}
-	if err := state.CheckArrived(instance.Arriving, "instance "+instance.Name); err != nil {
+	if err := state.InstanceActivities(c.View(), instance).Refuse(state.OpStream); err != nil {
 		return nil, err
 	}
 	o, err := c.streams.offer(instance.Node, allowanceOf(instance.Tenant, open))

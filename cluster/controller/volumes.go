@@ -159,7 +159,7 @@ func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, purge 
 		if v.Instance != "" {
 			return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance))
 		}
-		if err := state.CheckNotCopied(tx, *v); err != nil {
+		if err := state.VolumeActivities(tx, *v).Refuse(state.OpDelete); err != nil {
 			return err
 		}
 		// A volume that cannot be used must be deletable, so that a new one can take its name.

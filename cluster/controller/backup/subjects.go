@@ -42,7 +42,7 @@ func emptyInventory(r store.Reader) inventory {
 		} else {
 			live, err = subject.OfInstance(r, *s.Instance, func(v cluster.Volume) bool { return has(s.Volumes, v.ID) })
 		}
-		return live, cmp.Or(err, subject.CheckArrived(r, live.Capture))
+		return live, cmp.Or(err, live.Delay(r))
 	}
 	return all
 }

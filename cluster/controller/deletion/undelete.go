@@ -171,7 +171,6 @@ func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error
 	if err == nil {
 		err = followData(u.tx, &v, result.Deletion.Node)
 	}
-	restore, _ := state.Restores.Get(u.tx, v.Restoring)
 	switch {
 	case err != nil:
 		return err
@@ -182,11 +181,9 @@ func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error
 		result.ID = v.ID
 		result.Restore, err = subject.Rollback(u.tx, subject.VolumeTarget(v), subject.FromDeletion(result.Deletion), subject.RollbackOptions{})
 		return err
-	case v.Restoring != "" && restore.State != cluster.CopyFailed:
-		return state.BeingRestored(u.tx, v.Restoring, "volume", v.Name)
 	}
 	v.State, v.Reason, u.cleared = cluster.VolumeDeleting, "", true
-	return cmp.Or(state.CheckNotCopied(u.tx, v), state.Volumes.Put(u.tx, v))
+	return cmp.Or(state.VolumeActivities(u.tx, v).Refuse(state.OpReplace), state.Volumes.Put(u.tx, v))
 }
 
 // volumeInCeph undeletes a volume without a node, because deleting it left the RBD image unchanged.

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -27,18 +28,18 @@ func (c moveSet) check(r store.Reader, move string) error {
 		if v.State == cluster.VolumeLost {
 			return state.Conflictf("volume %s is lost: %s; restore or delete it", state.VolumeName(v), v.Reason)
 		}
-		if v.Restoring == "" {
-			continue
-		}
-		if restore, err := state.Restores.Get(r, v.Restoring); err == nil && restore.State == cluster.CopyFailed {
-			return state.BeingRestored(r, restore.ID, "volume", state.VolumeName(v))
+		if err := state.VolumeActivities(r, v).Refuse(state.OpMove); err != nil {
+			return err
 		}
 	}
 	for _, i := range c.instances {
-		if restore, waits := state.RestoreOf(r, i); waits && restore.State == cluster.CopyFailed {
-			return state.BeingRestored(r, restore.ID, "instance", i.Name)
+		if err := state.InstanceActivities(r, i).Refuse(state.OpMove); err != nil {
+			return err
 		}
 		for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
+			if err := state.VolumeActivities(r, v).Refuse(state.OpMove); err != nil {
+				return err
+			}
 			if state.Ended(i.State) && state.AwaitsCopy(v, i) {
 				return state.Conflictf("the new volume %s has yet to get the files that it covers in instance %s; start the instance once, or detach the volume",
 					state.VolumeName(v), i.Name)
@@ -86,43 +87,33 @@ func waitingFor(patience time.Duration, format string, arguments ...any) obstacl
 
 // obstacle returns what must end before the copy can begin.
 func (c moveSet) obstacle(r store.Reader) obstacle {
+	if o := c.activity(r, state.OpMove); o.reason != "" {
+		return o
+	}
 	for _, v := range slices.Concat(c.volumes, c.disks) {
 		switch name := state.VolumeName(v); {
-		case v.Restoring != "":
-			return waitingFor(waitForWork, "the restore of volume %s", name)
 		case v.State == cluster.VolumeCreating:
 			return waitingFor(waitForWork, "the creation of volume %s", name)
 		case v.State.Changing():
 			return waitingFor(waitForChange, "volume %s, which is %s", name, v.State)
-		case v.Growing:
-			return waitingFor(waitForChange, "volume %s, which is growing", name)
-		}
-	}
-	for _, i := range c.unplaced {
-		if i.Restoring != "" {
-			return waitingFor(waitForWork, "the restore of instance %s", i.Name)
 		}
 	}
 	for _, i := range c.instances {
 		switch {
-		case i.Restoring != "":
-			return waitingFor(waitForWork, "the restore of instance %s", i.Name)
 		case runsOnce(i):
 			return waitingFor(waitForWork, "instance %s to end", i.Name)
-		case i.Resize.Pending():
-			return waitingFor(waitForChange, "the resize of instance %s", i.Name)
 		case !steady(r, i):
 			return waitingFor(waitForChange, "instance %s, which is %s", i.Name, i.State)
 		}
 	}
-	return c.reader(r)
+	return c.restorer(r)
 }
 
 // steady reports whether an instance's node has carried out all commands, so that the store knows
 // which of its data exists.
 func steady(r store.Reader, i cluster.Instance) bool {
 	if i.State != cluster.Starting {
-		return state.Ended(i.State) || state.Runs(i) && !i.Resuming
+		return state.Ended(i.State) || state.Runs(i)
 	}
 	for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
 		if !v.Made {
@@ -132,21 +123,27 @@ func steady(r store.Reader, i cluster.Instance) bool {
 	return running(i) && i.Bound && i.Restarts > 0 // it keeps crashing
 }
 
+// activity returns the first activity of the instances and volumes that delays an operation.
+func (c moveSet) activity(r store.Reader, op state.Operation) obstacle {
+	var first *state.Conflict
+	for _, v := range slices.Concat(c.volumes, c.disks) {
+		first = cmp.Or(first, state.VolumeActivities(r, v).Delay(op))
+	}
+	for _, i := range slices.Concat(c.unplaced, c.instances) {
+		first = cmp.Or(first, state.InstanceActivities(r, i).Delay(op))
+	}
+	switch {
+	case first == nil:
+		return obstacle{}
+	case first.Long:
+		return waitingFor(waitForWork, "%s", first.Name)
+	}
+	return waitingFor(waitForChange, "%s", first.Name)
+}
+
 // reader returns a task that is reading the data to be moved on the source.
 func (c moveSet) reader(r store.Reader) obstacle {
-	for _, id := range append(c.ids(), idsOf(state.Volumes, c.disks)...) {
-		for s := range state.Snapshots.By(r, state.ByOriginal, id) {
-			if s.State == cluster.CopyRunning {
-				return waitingFor(waitForWork, "snapshot %s", s.Name)
-			}
-		}
-		for b := range state.Backups.By(r, state.ByOriginal, id) {
-			if b.State == cluster.CopyRunning {
-				return waitingFor(waitForWork, "backup %s", b.Name)
-			}
-		}
-	}
-	return c.restorer(r)
+	return cmp.Or(c.activity(r, state.OpFinishMove), c.restorer(r))
 }
 
 // restorer returns a restore from one of the snapshots to be moved.

@@ -21,7 +21,7 @@ type instanceStep struct {
 	state  cluster.State
 }
 
-func planInstance(i cluster.Instance) (step instanceStep, due bool) {
+func planInstance(r store.Reader, i cluster.Instance) (step instanceStep, due bool) {
 	if i.Resize == nil {
 		return step, false
 	}
@@ -32,16 +32,13 @@ func planInstance(i cluster.Instance) (step instanceStep, due bool) {
 	}
 	step.node = i.Node
 	leavesNode := i.State == cluster.Deleting || i.State == cluster.Pending && i.Node != ""
-	return step, !leavesNode && !arrives(i)
+	return step, !leavesNode && !state.InstanceActivities(r, i).Delays(state.OpResize)
 }
-
-// arrives reports whether the target of a move has yet to take an instance over.
-func arrives(i cluster.Instance) bool { return i.Arriving != "" || i.Resuming }
 
 // current returns a step's instance, unless its state has changed since.
 func (s instanceStep) current(r store.Reader) (cluster.Instance, bool) {
 	i, err := state.Instances.Get(r, s.Instance)
-	now, due := planInstance(i)
+	now, due := planInstance(r, i)
 	return i, err == nil && due && now == s
 }
 

@@ -28,7 +28,7 @@ func (r resizer) round(_ context.Context, workers *loop.Workers) (time.Time, err
 	view := r.Store.Latest()
 	instances, volumes := state.Resizing(view)
 	for i := range instances {
-		if step, due := planInstance(i); due {
+		if step, due := planInstance(view, i); due {
 			workers.Keep(fmt.Sprint(step), func(ctx context.Context) error { return r.resize(ctx, step) })
 		}
 	}

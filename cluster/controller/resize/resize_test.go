@@ -101,7 +101,7 @@ func TestAccountingUnderFaults(t *testing.T) {
 			}
 			due, _ := state.Resizing(w.Store.Latest())
 			for i := range due {
-				if step, ok := planInstance(i); ok && (!faults || random.IntN(3) > 0) {
+				if step, ok := planInstance(w.Store.Latest(), i); ok && (!faults || random.IntN(3) > 0) {
 					_ = w.resize(t.Context(), step) // the next round repeats it
 				}
 			}
@@ -164,11 +164,25 @@ func TestNothingIsResizedBeforeItHasArrived(t *testing.T) {
 		w.change(func(tx store.Tx) error { return state.Instances.Put(tx, i) })
 		local := cluster.Volume{Node: w.node, Made: true, Growing: true, State: cluster.VolumeAvailable, Arriving: arriving}
 		inCeph := cluster.Volume{Storage: cluster.StorageCeph, Made: true, Growing: true, State: cluster.VolumeAttached, Instance: i.ID}
-		_, instance := planInstance(i)
+		_, instance := planInstance(w.Store.Latest(), i)
 		_, volume := planVolume(w.Store.Latest(), local)
 		_, disk := planVolume(w.Store.Latest(), inCeph)
 		if want := arriving == ""; instance != want || volume != want || disk != want {
 			t.Errorf("arriving %q: due are the instance: %t, the volume: %t, its disk in Ceph: %t", arriving, instance, volume, disk)
 		}
+	}
+}
+
+// The copies of a batch have the old size, so they could not hold the grown disk.
+func TestDiskDoesNotGrowBeforeABatchHasCopiedIt(t *testing.T) {
+	w := newWorld(t, nil)
+	v := cluster.Volume{ID: uuid.NewString(), Tenant: w.tenant, Node: w.node, Made: true, Growing: true, State: cluster.VolumeAvailable}
+	if _, due := planVolume(w.Store.Latest(), v); !due {
+		t.Fatal("it does not grow without a batch")
+	}
+	batch := cluster.Batch{ID: uuid.NewString(), Count: 1, Template: cluster.Instance{Tenant: w.tenant}, Volumes: []cluster.Volume{{Source: v.ID}}}
+	w.change(func(tx store.Tx) error { return state.Batches.Put(tx, batch) })
+	if _, due := planVolume(w.Store.Latest(), v); due {
+		t.Error("it grows before the batch has its copy")
 	}
 }

@@ -27,7 +27,7 @@ type volumeStep struct {
 
 func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
 	step = volumeStep{Grow: task.Grow{Volume: v.ID, Storage: v.Storage, SizeMiB: v.SizeMiB}, tenant: v.Tenant, made: v.Made, revision: v.Revision}
-	if !v.Growing || v.Restoring != "" || v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached || isCopied(r, v) {
+	if !v.Growing || v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached {
 		return step, false
 	}
 	var i cluster.Instance
@@ -37,7 +37,7 @@ func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
 	step.instance, step.generation, step.node = i.ID, i.Generation, v.Node
 	mayRun := i.Node != "" && !state.Ended(i.State)
 	switch {
-	case v.Arriving != "", arrives(i):
+	case state.VolumeActivities(r, v).Delays(state.OpGrow), state.InstanceActivities(r, i).Delays(state.OpResize):
 		return step, false
 	case mayRun && !v.Made: // its start command has the old size, and may still create the disk
 		return step, false
@@ -47,17 +47,6 @@ func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
 		step.node = subject.ChooseNode(r, cluster.FeatureResize, true)
 	}
 	return step, true
-}
-
-// isCopied reports whether a copy that began before the growth still needs the disk at its old
-// size.
-func isCopied(r store.Reader, source cluster.Volume) bool {
-	for v := range state.Volumes.By(r, state.ByTenant, source.Tenant) {
-		if v.Source == source.ID && !v.Made && v.State != cluster.VolumeFailed {
-			return true
-		}
-	}
-	return false
 }
 
 // current returns a step's volume, unless its state has changed since.

@@ -133,7 +133,7 @@ func (l runner) take(ctx context.Context, id string) error {
 			return state.Snapshots.Put(tx, s)
 		})
 	}
-	if failure == nil && s.Restore == "" && subject.CheckArrived(view, live.Capture) != nil {
+	if failure == nil && s.Restore == "" && live.Delay(view) != nil {
 		return l.postpone(ctx, id)
 	}
 	var result task.Result

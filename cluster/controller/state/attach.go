@@ -30,7 +30,11 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	if err := problems.Err(); err != nil {
 		return err
 	}
-	if err := cmp.Or(CheckArrived(v.Arriving, "it"), CheckArrived(i.Arriving, "instance "+i.Name)); err != nil {
+	op := OpAttach
+	if i.Kind == cluster.KindVM && Runs(i) {
+		op = OpPlug
+	}
+	if err := cmp.Or(VolumeActivities(tx, *v).Refuse(op), InstanceActivities(tx, i).Refuse(OpRemount)); err != nil {
 		return err
 	}
 	unsuited, taken := checkContent(*v, i.Kind), checkJoin(tx, *v, i, place.Shared)
@@ -41,8 +45,6 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return taken
 	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:
 		return fmt.Errorf("%w: it is %s", cluster.ErrConflict, v.State)
-	case v.Restoring != "" && i.Kind == cluster.KindVM && Runs(i):
-		return BeingRestored(tx, v.Restoring, "volume", VolumeName(*v))
 	case unsuited != nil:
 		return unsuited
 	case s.pins(*v, i.Spec):
@@ -55,7 +57,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	case len(own) >= cluster.MaxVolumes(i.Kind):
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
-	if err := cmp.Or(checkNotAwaited(tx, *v), checkStaysEmpty(tx, *v, i), addMounts(v, cluster.VolumeMount{Instance: i.ID, Place: place})); err != nil {
+	if err := cmp.Or(checkStaysEmpty(tx, *v, i), addMounts(v, cluster.VolumeMount{Instance: i.ID, Place: place})); err != nil {
 		return err
 	}
 	v.State, v.Content, v.Reason = cluster.VolumeAttached, cluster.ContentFor(i.Kind), ""

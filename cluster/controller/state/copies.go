@@ -18,14 +18,8 @@ func BeginAsVolume(r store.Reader, volume *cluster.Volume, ref string) error {
 	if source.State != cluster.VolumeAvailable {
 		return fmt.Errorf("volume %q: %w: it is %s; only an available volume can be copied", ref, cluster.ErrConflict, source.State)
 	}
-	if source.Restoring != "" {
-		return BeingRestored(r, source.Restoring, "volume", VolumeName(source))
-	}
-	if err := CheckArrived(source.Arriving, "volume "+VolumeName(source)); err != nil {
+	if err := VolumeActivities(r, source).Refuse(OpCopy); err != nil {
 		return err
-	}
-	if source.Growing {
-		return fmt.Errorf("volume %q: %w: it is growing; wait until that has finished", ref, cluster.ErrConflict)
 	}
 	volume.Content, volume.Image = source.Content, source.Image
 	wanted, kept := volume.Storage, source.Storage
@@ -57,46 +51,6 @@ func beginAsInstanceCopy(r store.Reader, v *cluster.Volume, kind cluster.Kind, r
 
 // uncopied reports whether a volume still needs the data of its source.
 func uncopied(v cluster.Volume) bool { return v.Source != "" && !v.Made }
-
-// CheckNotCopied returns ErrConflict if a copy of a volume is pending.
-func CheckNotCopied(tx store.Tx, source cluster.Volume) error {
-	if err := checkNotAwaited(tx, source); err != nil {
-		return err
-	}
-	for v := range Volumes.By(tx, ByState, string(cluster.VolumeCreating)) {
-		if v.Source == source.ID {
-			return fmt.Errorf("%w: it is being copied to another volume; wait until that has finished", cluster.ErrConflict)
-		}
-	}
-	return nil
-}
-
-// checkNotAwaited returns ErrConflict if an instance has yet to get its copy of a volume.
-func checkNotAwaited(tx store.Tx, source cluster.Volume) error {
-	if !source.Made {
-		return nil // its copies do not refer to it
-	}
-	// Every new copy writes this row, so reading it protects the scans below.
-	if _, err := Usages.Get(tx, source.Tenant); err != nil {
-		return err
-	}
-	awaited := func(instance string) error {
-		return fmt.Errorf("%w: instance %s needs a copy of it; wait until that instance has started, or delete it", cluster.ErrConflict, instance)
-	}
-	for v := range Volumes.By(tx, ByTenant, source.Tenant) {
-		if v.Source == source.ID && uncopied(v) && v.Instance != "" {
-			return awaited(InstanceName(tx, v.Instance))
-		}
-	}
-	for batch := range Batches.By(tx, ByTenant, source.Tenant) {
-		for _, v := range batch.Volumes {
-			if v.Source == source.ID {
-				return awaited(batch.InstanceName(batch.Unfolded))
-			}
-		}
-	}
-	return nil
-}
 
 // nodeOfCopies returns the node that the instances of a batch must run on, because of their
 // requirements or the sources of their volumes; empty if any node will do.

@@ -95,7 +95,7 @@ func TestSourceIsProtectedUntilCopied(t *testing.T) {
 	source := f.source("data", nil)
 	check := func(when string, want error) {
 		t.Helper()
-		err := f.try(func(tx store.Tx) error { return CheckNotCopied(tx, source) })
+		err := f.try(func(tx store.Tx) error { return VolumeActivities(tx, source).Refuse(OpDelete) })
 		if !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", when, err, want)
 		}

@@ -40,12 +40,3 @@ func MoveOf(r store.Reader, id string) (cluster.Move, bool) {
 	}
 	return cluster.Move{}, false
 }
-
-// CheckArrived returns ErrConflict for an instance, a volume or a snapshot whose field Arriving is
-// set. Until the target has installed the data, no node can use it, and a rollback is possible.
-func CheckArrived(arriving, title string) error {
-	if arriving == "" {
-		return nil
-	}
-	return Conflictf("%s is moving to another node; try again when it has arrived", title)
-}

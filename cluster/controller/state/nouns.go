@@ -29,7 +29,7 @@ var Instances = own(Noun[cluster.Instance]{
 		cncisBySubnet,
 		agentLost,
 		stranded,
-		resizing,
+		dueResizes,
 		portHolders,
 		highInstancePorts,
 		bySecurityGroup,

@@ -2,8 +2,6 @@ package state
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"iter"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -40,17 +38,6 @@ func restoreNode(r store.Reader, i cluster.Instance) string {
 		return ""
 	}
 	return peek(r, Restores, i.Restoring).Node
-}
-
-// ErrRestoreFailed is wrapped by [BeingRestored] if a user must retry the restore.
-var ErrRestoreFailed = errors.New("waits for a retry of its failed restore")
-
-// BeingRestored returns the ErrConflict for a volume or instance that waits for a restore.
-func BeingRestored(r store.Reader, restore, noun, name string) error {
-	if peek(r, Restores, restore).State == cluster.CopyFailed {
-		return fmt.Errorf("%w: %s %s %w; run `ciao rollback %[2]s %[3]s --retry`, or delete it", cluster.ErrConflict, noun, name, ErrRestoreFailed)
-	}
-	return Conflictf("%s %s is being restored; wait until that has finished", noun, name)
 }
 
 var unfinishedRestores = flag("unfinished", func(r cluster.Restore) bool { return r.Finished.IsZero() })

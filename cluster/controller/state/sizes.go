@@ -12,7 +12,7 @@ import (
 var (
 	growing = flag("growing", func(v cluster.Volume) bool { return v.Growing })
 	// a VM's old size counts until it has ended, and a refusal is shown until the next start
-	resizing = flag("resizing", func(i cluster.Instance) bool {
+	dueResizes = flag("resizing", func(i cluster.Instance) bool {
 		r := i.Resize
 		return r.Pending() || r != nil && (r.Generation != i.Generation || r.Running != cluster.Resources{} && (Ended(i.State) || i.Node == ""))
 	})
@@ -20,7 +20,7 @@ var (
 
 // Resizing yields the instances whose Resize needs a step, and the volumes whose disks must grow.
 func Resizing(r store.Reader) (iter.Seq[cluster.Instance], iter.Seq[cluster.Volume]) {
-	return flagged(r, Instances.Table, resizing), flagged(r, Volumes.Table, growing)
+	return flagged(r, Instances.Table, dueResizes), flagged(r, Volumes.Table, growing)
 }
 
 // GrowVolume raises a volume's size within its tenant's quota, and stores the row. The disk grows
@@ -42,13 +42,13 @@ func mayHaveDisk(v cluster.Volume) bool {
 }
 
 func checkGrowth(r store.Reader, v cluster.Volume, mib int64) error {
-	switch {
+	switch busy := VolumeActivities(r, v).Refuse(OpGrow); {
 	case mib < v.SizeMiB:
 		return fmt.Errorf("%w: it has %d MiB, and volumes cannot shrink; copy its files to a smaller volume", cluster.ErrInvalid, v.SizeMiB)
 	case mib == v.SizeMiB:
 		return nil
-	case v.Restoring != "":
-		return BeingRestored(r, v.Restoring, "volume", VolumeName(v))
+	case busy != nil:
+		return busy
 	case v.State == cluster.VolumeDeleting, v.State == cluster.VolumeFailed, v.State == cluster.VolumeLost:
 		return Conflictf("it is %s, so it cannot grow", v.State)
 	case !mayHaveDisk(v):

@@ -36,11 +36,11 @@ func OfInstance(r store.Reader, i cluster.Instance, include func(cluster.Volume)
 	included := slices.DeleteFunc(slices.Clone(volumes), func(v cluster.Volume) bool { return include != nil && !include(v) })
 	// An instance may already write while it is reported as starting.
 	unproven := i.State == cluster.Starting && (!i.Bound || slices.ContainsFunc(included, func(v cluster.Volume) bool { return !v.Made }))
-	switch {
+	switch busy := state.InstanceActivities(r, i).Refuse(state.OpCapture); {
 	case i.Desired == cluster.WantDeleted:
 		return Live{}, state.Conflictf("instance %s is being deleted", i.Name)
-	case i.Restoring != "":
-		return Live{}, state.BeingRestored(r, i.Restoring, "instance", i.Name)
+	case busy != nil:
+		return Live{}, busy
 	case unproven:
 		return Live{}, state.Conflictf("instance %s is still starting; wait until it is active", i.Name)
 	}
@@ -85,9 +85,9 @@ func ReplacesRootDisk(v cluster.Volume, i cluster.Instance) bool {
 }
 
 func checkReadable(r store.Reader, v cluster.Volume) error {
-	switch name := state.VolumeName(v); {
-	case v.Restoring != "":
-		return state.BeingRestored(r, v.Restoring, "volume", name)
+	switch name, busy := state.VolumeName(v), state.VolumeActivities(r, v).Refuse(state.OpCapture); {
+	case busy != nil:
+		return busy
 	case v.State == cluster.VolumeLost:
 		return state.Conflictf("volume %s is lost: %s", name, v.Reason)
 	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:

@@ -117,7 +117,7 @@ func (c Copy) check() error {
 	if c.state != cluster.CopyReady {
 		return state.Conflictf("%s is %s; only a ready one can be restored", c.Title, c.state)
 	}
-	if err := state.CheckArrived(c.arriving, c.Title); err != nil {
+	if err := state.CopyActivities(c.Title, c.arriving).Refuse(state.OpRestore); err != nil {
 		return err
 	}
 	var problems cluster.Problems
@@ -293,10 +293,7 @@ func beginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 		if err != nil {
 			return r, err
 		}
-		if v.Restoring != "" {
-			return r, state.BeingRestored(tx, v.Restoring, "volume", state.VolumeName(v))
-		}
-		if err := state.CheckArrived(v.Arriving, "volume "+state.VolumeName(v)); err != nil {
+		if err := state.VolumeActivities(tx, v).Refuse(state.OpRestore); err != nil {
 			return r, err
 		}
 		v.Restoring = r.ID
@@ -311,10 +308,7 @@ func beginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 	if err != nil {
 		return r, err
 	}
-	if i.Restoring != "" {
-		return r, state.BeingRestored(tx, i.Restoring, "instance", i.Name)
-	}
-	if err := state.CheckArrived(i.Arriving, "instance "+i.Name); err != nil {
+	if err := state.InstanceActivities(tx, i).Refuse(state.OpRestore); err != nil {
 		return r, err
 	}
 	i.Restoring = r.ID

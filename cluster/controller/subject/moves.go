@@ -1,7 +1,9 @@
 package subject
 
 import (
+	"cmp"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -9,9 +11,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
-
-// startPatience is how long after a move a capture waits for the instance to start on the target.
-const startPatience = time.Minute
 
 // movesOf yields the stored moves of a capture's instance, volumes and their users, each with the
 // id of that row.
@@ -39,17 +38,22 @@ func movesOf(r store.Reader, capture task.Capture) iter.Seq2[string, cluster.Mov
 	}
 }
 
-// CheckArrived returns ErrConflict while the target of a move has yet to install the data of a
-// capture, or is about to start its instance, which takes that data over.
-func CheckArrived(r store.Reader, capture task.Capture) error {
-	for id, m := range movesOf(r, capture) {
-		i, _ := state.PeekInstance(r, id)
-		v := state.Volumes.Peek(r, id)
-		recent := m.Phase == cluster.MoveCommitted || m.Phase == cluster.MoveDone && time.Since(m.Finished) < startPatience
-		starts := i.Resuming || i.State == cluster.Scheduled || i.State == cluster.Starting
-		if i.Arriving != "" || v != nil && v.Arriving != "" || recent && starts {
-			return state.Conflictf("its data is moving to another node")
+// Delay returns ErrConflict while the capture must wait for an activity of its instance, its
+// volumes or their users.
+func (l Live) Delay(r store.Reader) error {
+	var first *state.Conflict
+	users := []string{l.Capture.Instance}
+	for _, v := range l.Subject.Volumes {
+		if slices.ContainsFunc(l.Capture.Volumes, func(p cluster.Part) bool { return p.Volume == v.ID }) {
+			first, users = cmp.Or(first, state.VolumeActivities(r, v).Delay(state.OpCapture)), append(users, v.Users()...)
 		}
+	}
+	for _, id := range users {
+		i, _ := state.PeekInstance(r, id)
+		first = cmp.Or(first, state.InstanceActivities(r, i).Delay(state.OpCapture))
+	}
+	if first != nil {
+		return state.Conflictf("its data is moving to another node")
 	}
 	return nil
 }

@@ -69,13 +69,10 @@ func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options Rollback
 	return r, keep(tx, r, live)
 }
 
-// supersede detaches a target from its previous restore, which must have failed.
-func (p *replacement) supersede(id *string, noun, name string) error {
-	if *id == "" {
-		return nil
-	}
-	if old, err := state.Restores.Get(p.tx, *id); err == nil && old.State != cluster.CopyFailed {
-		return state.BeingRestored(p.tx, *id, noun, name)
+// supersede detaches a target from its failed restore, if its activities allow a rollback.
+func (p *replacement) supersede(id *string, target state.Activities) error {
+	if err := target.Refuse(state.OpRollBack); err != nil || *id == "" {
+		return err
 	}
 	p.failed, *id, p.restore.Intact = append(p.failed, *id), "", false
 	return nil
@@ -128,7 +125,7 @@ func (p *replacement) prepareVolume(part cluster.Part) error {
 		return err
 	}
 	title, blank := "volume "+state.VolumeName(v), v.Restoring != ""
-	if err := p.supersede(&v.Restoring, "volume", state.VolumeName(v)); err != nil {
+	if err := p.supersede(&v.Restoring, state.VolumeActivities(p.tx, v)); err != nil {
 		return err
 	}
 	switch {
@@ -142,7 +139,7 @@ func (p *replacement) prepareVolume(part cluster.Part) error {
 	case v.Made && !blank:
 		p.present = append(p.present, v)
 	}
-	if err := cmp.Or(cluster.Wrap(state.CheckNotCopied(p.tx, v), "%s", title), p.checkPlace(title, v.Node, part)); err != nil {
+	if err := p.checkPlace(title, v.Node, part); err != nil {
 		return err
 	}
 	if p.c.local(part) {
@@ -168,7 +165,7 @@ func (p *replacement) prepareInstance() error {
 	p.users = append(p.users, i.ID)
 	p.restore.Intact = p.restore.Intact && i.Bound
 	own := p.restore.Parts[slices.IndexFunc(p.restore.Parts, isOwn)]
-	return cmp.Or(p.supersede(&i.Restoring, "instance", i.Name), p.checkPlace(title, i.Node, own), state.Instances.Put(p.tx, i))
+	return cmp.Or(p.supersede(&i.Restoring, state.InstanceActivities(p.tx, i)), p.checkPlace(title, i.Node, own), state.Instances.Put(p.tx, i))
 }
 
 // Dispensable reports whether a volume that is lost is recreated when other data of its instance is

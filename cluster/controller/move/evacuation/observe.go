@@ -90,11 +90,11 @@ func (o observer) ofInstances(group []cluster.Instance) item {
 	for _, i := range group {
 		c.ids = append(c.ids, i.ID)
 		c.members = append(c.members, cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant})
-		if !state.Runs(i) && !state.Ended(i.State) || i.Restoring != "" || i.Arriving != "" {
+		if !state.Runs(i) && !state.Ended(i.State) || state.InstanceActivities(o.r, i).Delays(state.OpEvacuate) {
 			o.noteChange(&c, i.Changed)
 		}
 		for v := range state.Volumes.By(o.r, state.ByInstance, i.ID) {
-			if c.volumes = append(c.volumes, v.ID); v.State.Changing() || busy(v) {
+			if c.volumes = append(c.volumes, v.ID); v.State.Changing() || state.VolumeActivities(o.r, v).Delays(state.OpEvacuate) {
 				o.noteChange(&c, time.Time{})
 			}
 		}
@@ -108,14 +108,12 @@ func (o observer) ofInstances(group []cluster.Instance) item {
 func (o observer) ofVolume(v cluster.Volume) item {
 	c := item{stage: volumes, request: move.Request{Volume: v.ID}, ids: []string{v.ID}}
 	c.members = []cluster.Stay{{Noun: "volume", Name: state.VolumeName(v), Tenant: v.Tenant}}
-	if v.State != cluster.VolumeAvailable || busy(v) {
+	if v.State != cluster.VolumeAvailable || state.VolumeActivities(o.r, v).Delays(state.OpEvacuate) {
 		i, _ := state.PeekInstance(o.r, v.Instance) // it is being deleted, or has no node
 		o.noteChange(&c, i.Changed)
 	}
 	return c
 }
-
-func busy(v cluster.Volume) bool { return v.Growing || v.Restoring != "" || v.Arriving != "" }
 
 func (o observer) ofSnapshot(s cluster.Snapshot) item {
 	c := item{stage: snapshots, request: move.Request{Snapshot: s.ID}, ids: []string{s.ID}}
@@ -126,7 +124,7 @@ func (o observer) ofSnapshot(s cluster.Snapshot) item {
 	for _, v := range s.Subject.Volumes {
 		c.original = append(c.original, v.ID)
 	}
-	if s.State != cluster.CopyReady || s.Arriving != "" {
+	if s.State != cluster.CopyReady || state.CopyActivities(s.Name, s.Arriving).Delays(state.OpEvacuate) {
 		o.noteChange(&c, s.Created)
 	}
 	return c
