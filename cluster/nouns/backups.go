@@ -173,7 +173,7 @@ func RepositoryProgress(r api.Repository, active []api.Backup) string {
 
 func backupBytes(b api.Backup) (bytes int64) {
 	for _, part := range b.Parts {
-		bytes += part.Bytes
+		bytes += part.DataBytes()
 	}
 	return bytes
 }

@@ -17,6 +17,9 @@ import (
 // maxDepth bounds the descriptors and the memory of a pass.
 const maxDepth = 1000
 
+// maxLinked bounds the memory for recognising hard links. Further files count once for each name.
+const maxLinked = 1 << 20
+
 var errTooDeep = fmt.Errorf("%w: directories are nested more than %d deep; remove or move them", cluster.ErrTooLarge, maxDepth)
 
 // errChanged means that the source has changed between two system calls.
@@ -32,7 +35,10 @@ type pass struct {
 	buffer  attributeBuffer
 	names   []string // the path of the current entry; kept after an error
 	result  Result
+	linked  map[inode]bool // the files with several names that the result has counted
 }
+
+type inode struct{ device, number uint64 }
 
 // replica is the copy of one directory, on this node or another. Its own name is ".".
 type replica interface {
@@ -52,7 +58,7 @@ type replica interface {
 }
 
 func newPass(ctx context.Context, mode Mode, options Options, settle time.Duration) *pass {
-	return &pass{ctx: ctx, mode: mode, options: options, settle: settle, buffer: make(attributeBuffer, maxAttribute)}
+	return &pass{ctx: ctx, mode: mode, options: options, settle: settle, buffer: make(attributeBuffer, maxAttribute), linked: map[inode]bool{}}
 }
 
 func (p *pass) where() string { return path.Join(append([]string{"."}, p.names...)...) }
@@ -132,7 +138,7 @@ func (p *pass) entry(source int, target replica, name string) (wrote bool, err e
 	case unix.S_IFDIR:
 		return p.subdirectory(source, target, name)
 	case unix.S_IFREG:
-		p.result.Bytes += info.Size
+		p.count(info)
 	case unix.S_IFLNK, unix.S_IFIFO:
 	default:
 		if p.special {
@@ -147,6 +153,18 @@ func (p *pass) entry(source int, target replica, name string) (wrote bool, err e
 		return false, nil
 	}
 	return true, target.update(source, name, info)
+}
+
+// count adds a file's size to the result, unless the pass has met it under another name.
+func (p *pass) count(info *unix.Stat_t) {
+	file := inode{info.Dev, info.Ino}
+	if p.linked[file] {
+		return
+	}
+	if info.Nlink > 1 && len(p.linked) < maxLinked {
+		p.linked[file] = true
+	}
+	p.result.Bytes += info.Size
 }
 
 func (p *pass) subdirectory(source int, target replica, name string) (wrote bool, err error) {
@@ -178,7 +196,7 @@ func (p *pass) postpone(info *unix.Stat_t) bool {
 	if p.mode != Early || p.isSettled(info) {
 		return false
 	}
-	p.result.Deferred += fileWork + allocated(info)
+	p.result.Deferred += fileWork + allocated(info)/max(1, int64(info.Nlink))
 	return true
 }
 

@@ -64,7 +64,7 @@ func (o Options) withDefaults() Options {
 
 // Result holds the statistics of a pass. Work is in bytes, with a fixed amount added for each file.
 type Result struct {
-	Bytes    int64  // sum of the sizes of all files
+	Bytes    int64  // sum of the sizes of all files; hard links add nothing
 	Copied   int64  // work that was done
 	Deferred int64  // work that an early pass left for a later one, because its files were changing
 	Skipped  int    // number of sockets and devices

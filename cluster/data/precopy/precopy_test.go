@@ -144,7 +144,7 @@ func TestEverythingSurvives(t *testing.T) {
 	result := run(t, c, Frozen)
 	require.NoError(t, c.Flush())
 	wantSame(t, source, target)
-	if want := (Result{Bytes: 16<<20 + 14, Skipped: 1, Example: "d/socket"}); result != want {
+	if want := (Result{Bytes: 16<<20 + 7, Skipped: 1, Example: "d/socket"}); result != want {
 		t.Errorf("the last pass: %+v, want %+v", result, want)
 	}
 	// A new file must not inherit the ACL of its directory's copy.

@@ -57,7 +57,7 @@ func TestEverythingArrives(t *testing.T) {
 	run(t, s, Early)
 	// A new file must not inherit the ACL of its directory's copy.
 	require.NoError(t, os.Chmod(source+"/d/plain", 0o600))
-	if result, want := run(t, s, Frozen), (Result{Bytes: 16<<20 + 14, Copied: fileWork, Skipped: 1, Example: "d/socket"}); result != want {
+	if result, want := run(t, s, Frozen), (Result{Bytes: 16<<20 + 7, Copied: fileWork, Skipped: 1, Example: "d/socket"}); result != want {
 		t.Errorf("the last pass: %+v, want %+v", result, want)
 	}
 	require.NoError(t, received())

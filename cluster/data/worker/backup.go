@@ -101,6 +101,10 @@ func (u *upload) saveParts(ctx context.Context, copies []copied, live bool) erro
 			return fmt.Errorf("back up %s: %w", what, err)
 		}
 		c.ID, c.Bytes = saved.ID, saved.Bytes
+		// Files that were changing have a known size only if restic has counted each of them once.
+		if c.Content == cluster.ContentFiles && c.UniqueBytes == 0 && !hasHardLinks(c.place.Directory) {
+			c.UniqueBytes = saved.Bytes
+		}
 		u.parts, u.stored, done = append(u.parts, c.Part), u.stored+saved.Stored, done+saved.Bytes
 		for _, warning := range saved.Warnings {
 			u.warnings = append(u.warnings, what+": "+warning)
@@ -190,14 +194,17 @@ func (j job) fetchBackup(ctx context.Context, from task.Repository, part cluster
 		fetch = func(ctx context.Context) error {
 			return repository.Read(ctx, part.ID, diskName, part.Bytes, progress, write)
 		}
-	case !j.Restic.Sparse(ctx):
-		if err := j.makeRoom(ctx, directory, part.Bytes); err != nil {
+	case !j.Restic.Sparse(ctx) && part.UniqueBytes > 0: // Bytes alone may be far too high
+		if err := j.makeRoom(ctx, directory, part.DataBytes()); err != nil {
 			return err
 		}
 	}
 	err = disk.WhileRoom(ctx, directory, fetch)
 	if errors.Is(err, restic.ErrDamaged) { // readers take no lock, so a prune may have moved the data meanwhile
 		err = disk.WhileRoom(ctx, directory, fetch)
+	}
+	if err == nil {
+		err = checkUniqueBytes(part, place.Directory)
 	}
 	return cluster.Wrap(err, "restore %s", describePart(part))
 }

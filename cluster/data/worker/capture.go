@@ -90,6 +90,7 @@ type directoryCopy struct {
 	source string
 	place  storage.Place
 	last   precopy.Result
+	frozen bool // its source did not change during that pass
 }
 
 func (c *fileCapture) hold(ctx context.Context) (err error) {
@@ -243,7 +244,7 @@ func (c *fileCapture) pass(ctx context.Context, mode precopy.Mode, step string) 
 		if one.last, err = one.Pass(ctx, mode); err != nil {
 			return all, fmt.Errorf("%s: %w", describePart(source.Part), err)
 		}
-		all = all.Add(one.last)
+		all, one.frozen = all.Add(one.last), mode == precopy.Frozen
 	}
 	return all, nil
 }
@@ -327,6 +328,9 @@ func (c *fileCapture) flush() (copies []copied, err error) {
 			return nil, err
 		}
 		source.place, source.Bytes = one.place, one.last.Bytes
+		if one.frozen {
+			source.UniqueBytes = source.Bytes
+		}
 		if source.Role != cluster.PartVolume {
 			source.SizeMiB = (source.Bytes + 1<<20 - 1) >> 20
 		}

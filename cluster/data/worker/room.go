@@ -110,7 +110,7 @@ func (j job) measureBackup(ctx context.Context, from task.Repository, part clust
 		return 0, err
 	}
 	if part.Content != cluster.ContentDisk {
-		return part.Bytes, repository.Ping(ctx)
+		return part.DataBytes(), repository.Ping(ctx)
 	}
 	progress := func(done, total int64) {
 		j.report(cluster.CopyProgress{Step: "measuring " + describePart(part), Done: done, Total: total})

@@ -1,0 +1,59 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/restic"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestHardLinksCountOnce(t *testing.T) {
+	require.Slow(t)
+	const size, names = 2 << 20, 15
+	small, _ := require.Disk(t, 16<<20)
+	n := newBackupNode(t, small+"/volumes")
+	n.what.Volumes = n.what.Volumes[:1]
+	require.NoError(t, os.WriteFile(n.places[0]+"/0", noise(size), 0o600))
+	for k := 1; k < names; k++ {
+		require.NoError(t, os.Link(n.places[0]+"/0", fmt.Sprint(n.places[0], "/", k)))
+	}
+	result, err := n.backUp(uuid.NewString())
+	require.NoError(t, err)
+	part := result.Parts[0]
+	if part.Bytes != names*size || part.UniqueBytes != size || len(result.Warnings) > 0 {
+		t.Fatalf("backed up %+v", result)
+	}
+	for name, test := range map[string]struct {
+		unique int64
+		want   error
+	}{
+		"as written":     {size, nil},
+		"of release 0.4": {0, nil},
+		"understated":    {1, restic.ErrDamaged},
+	} {
+		part.Volume, part.SizeMiB, part.UniqueBytes = uuid.NewString(), 1, test.unique
+		_, err := n.run(task.Request{Restore: &task.Restore{ID: uuid.NewString(), Repository: &n.repository, Parts: []cluster.Part{part}}})
+		place, missing := n.worker.config.Volumes.Find(t.Context(), part.Volume)
+		if !errors.Is(err, test.want) || (err == nil) != (missing == nil) {
+			t.Fatalf("%s: got %v, and of the volume %v", name, err, missing)
+		}
+		var info unix.Stat_t
+		if err == nil && (unix.Stat(place.Directory+"/1", &info) != nil || info.Nlink != names || info.Size != size) {
+			t.Errorf("%s: restored %+v", name, info)
+		}
+	}
+
+	n.instances = []string{"a"}
+	n.what.Options["a"] = cluster.SnapshotOptions{Pause: new(false)}
+	if live, err := n.backUp(uuid.NewString()); err != nil || live.Parts[0].UniqueBytes != 0 {
+		t.Errorf("a live backup claims to know the size: %+v, %v", live.Parts, err)
+	}
+}
