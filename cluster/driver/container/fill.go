@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -23,6 +25,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/driver/subpath"
+	"github.com/ciaocloud/ciao/cluster/storage/xattr"
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
@@ -76,7 +79,10 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, inst
 			if found, err := copyFromOuter(ctx, instance, mounts, v.Target, into); found {
 				return true, err
 			}
-			return d.extract(ctx, probe.ID, v.Target, into)
+			if found, err := d.extract(ctx, probe.ID, v.Target, into); err != nil || !found {
+				return found, err
+			}
+			return true, driver.Classify(copyAttributes(ctx, probe, mounts, v.Target, into))
 		})
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
@@ -182,6 +188,54 @@ func (d *Driver) extract(ctx context.Context, id, path, into string) (found bool
 	command := exec.CommandContext(ctx, "tar", "--extract", "--preserve-permissions", "--numeric-owner", "--directory", into,
 		// names in the archive begin with the directory's name; links keep their targets
 		"--transform", "flags=rhS;s,^[^/]*,.,")
+	command.Args = append(command.Args, xattr.TarOptions(true)...)
 	command.Stdin = content
 	return true, prefill.Run(ctx, command)
+}
+
+// copyAttributes gives the extracted files of a target the extended attributes of their originals
+// in VOLUME directories. The engine's archives have none but capabilities.
+func copyAttributes(ctx context.Context, probe container.InspectResponse, mounts mountPlan, target, into string) error {
+	sources := map[string]string{} // by their path in the container
+	for _, m := range probe.Mounts {
+		if m.Type == mount.TypeVolume && exists(m.Source) { // else the engine is on another machine
+			sources[mounts.resolve(absolute(m.Destination))] = m.Source
+		}
+	}
+	if len(sources) == 0 {
+		return nil
+	}
+	return filepath.WalkDir(into, func(file string, entry fs.DirEntry, err error) error {
+		if errors.Is(err, syscall.ENAMETOOLONG) {
+			return nil // tar uses relative names, so it reaches a little deeper
+		}
+		if err != nil || ctx.Err() != nil || !entry.IsDir() && !entry.Type().IsRegular() {
+			return errors.Join(err, context.Cause(ctx))
+		}
+		name := mounts.resolve(target) + strings.TrimPrefix(file, into)
+		for above := name; above != "/"; above = path.Dir(above) {
+			if source, found := sources[above]; found {
+				return copyAttributesOf(source, "."+strings.TrimPrefix(name, above), file)
+			}
+		}
+		return nil
+	})
+}
+
+// copyAttributesOf follows no link out of the source, and opens no device or pipe.
+func copyAttributesOf(source, name, to string) error {
+	root, err := os.OpenRoot(source)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if info, err := root.Lstat(name); err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+		return nil // the file came from another mount
+	}
+	original, err := root.Open(name)
+	if err != nil {
+		return err
+	}
+	defer original.Close()
+	return xattr.Copy(original, to)
 }

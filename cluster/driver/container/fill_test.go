@@ -2,6 +2,7 @@ package container_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	ours "github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/xattr/xattrtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -85,5 +87,26 @@ func TestVolumeFromImage(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+func TestVolumeKeepsTheAttributesOfWhatItCovers(t *testing.T) {
+	require.Slow(t)
+	require.Docker(t)
+	n := newNode(t, "")
+	c := n.changing(t, n.image(t, declaring("/srv/db"), 2)).with()
+	c.want("touch /srv/program /srv/db/plain; mkfifo /srv/db/pipe; ln -s /missing /srv/db/link", "")
+	srv := fmt.Sprintf("/proc/%d/root/srv", c.inspect().State.Pid)
+	xattrtest.Give(t, srv+"/program", xattrtest.Capability)
+	xattrtest.Give(t, srv+"/db", xattrtest.Default)
+	xattrtest.Give(t, srv+"/db/seed", xattrtest.User, xattrtest.Access, xattrtest.Capability)
+
+	at, above := emptyVolume(t, "/srv/db"), emptyVolume(t, "/link")
+	c.with(at).with(above)
+	xattrtest.Want(t, above.Place.Directory+"/program", xattrtest.Capability)
+	for _, db := range []string{at.Place.Directory, above.Place.Directory + "/db"} {
+		xattrtest.Want(t, db, xattrtest.Default)
+		xattrtest.Want(t, db+"/seed", xattrtest.User, xattrtest.Access, xattrtest.Capability)
+		xattrtest.Want(t, db+"/plain")
 	}
 }

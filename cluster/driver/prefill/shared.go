@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/data/precopy"
+	"github.com/ciaocloud/ciao/cluster/storage/xattr"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -100,20 +101,25 @@ func claim(volume, image string, found bool, user User) error {
 		return nil
 	}
 	if found {
-		if err := copyOwner(image, volume); err != nil {
+		if err := copyMetadata(image, volume); err != nil {
 			return err
 		}
 	}
 	return admit(volume, user)
 }
 
-func copyOwner(from, to string) error {
-	info, err := os.Stat(from)
+func copyMetadata(from, to string) error {
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	info, err := source.Stat()
 	if err != nil {
 		return err
 	}
 	owner := info.Sys().(*syscall.Stat_t)
-	return errors.Join(os.Chown(to, int(owner.Uid), int(owner.Gid)), os.Chmod(to, info.Mode()))
+	return errors.Join(os.Chown(to, int(owner.Uid), int(owner.Gid)), os.Chmod(to, info.Mode()), xattr.Copy(source, to))
 }
 
 // moveIn moves the entries of a complete copy into the volume, except those whose names a sharer
@@ -124,7 +130,7 @@ func moveIn(volume string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := errors.Join(err, statefile.SyncDirectory(parent), copyOwner(from, volume)); err != nil {
+	if err := errors.Join(err, statefile.SyncDirectory(parent), copyMetadata(from, volume)); err != nil {
 		return err
 	}
 	for _, entry := range entries {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ciaocloud/ciao/cluster/storage/xattr/xattrtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -80,4 +81,14 @@ func TestLaterSharerKeepsTheModeOfAnEmptyVolume(t *testing.T) {
 	if info, err := os.Stat(v); err != nil || info.Mode().Perm() != 0o777 {
 		t.Errorf("%v, %v; want the first sharer's mode", info.Mode(), err)
 	}
+}
+
+func TestSharedVolumeGetsTheAttributesOfItsDirectory(t *testing.T) {
+	require.Root(t)
+	v := volume(t)
+	require.NoError(t, FillShared(t.Context(), v, self(), func(into string) (bool, error) {
+		xattrtest.Give(t, into, xattrtest.User, xattrtest.Default)
+		return image("a")(into)
+	}))
+	xattrtest.Want(t, v, xattrtest.User, xattrtest.Default)
 }

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/xattr/xattrtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -128,6 +130,22 @@ func TestVolumeFromImage(t *testing.T) {
 	if got := n.said(t, instance.ID); got != want {
 		t.Errorf("it said %q, want %q", got, want)
 	}
+}
+
+func TestVolumeGetsTheAttributesOfTheImage(t *testing.T) {
+	require.Command(t, "busybox")
+	n, source, files := newNode(t), t.TempDir(), t.TempDir()
+	require.NoError(t, exec.Command("sh", "-ec", `cd "$0"; chmod 755 .; mkdir data; touch data/note data/plain; cp /bin/busybox true`, source).Run())
+	xattrtest.Give(t, source+"/data", xattrtest.Default)
+	xattrtest.Give(t, source+"/data/note", xattrtest.User, xattrtest.Access, xattrtest.Capability)
+	instance := n.instance(t, "/true")
+	instance.Spec.Image, instance.Spec.User, instance.Image = "tools", "1234", image(t, nil)
+	require.NoError(t, exec.Command("tar", "--xattrs", "-C", source, "-cf", instance.Image.Path, ".").Run())
+	instance.Volumes = []driver.Volume{{Name: "data", Target: "/data", Place: storage.Place{Directory: files}}}
+	n.begin(t, instance)
+	xattrtest.Want(t, files, xattrtest.Default)
+	xattrtest.Want(t, files+"/note", xattrtest.User, xattrtest.Access)
+	xattrtest.Want(t, files+"/plain")
 }
 
 func TestBadImages(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/runc"
 	"github.com/ciaocloud/ciao/cluster/imagearchive"
+	"github.com/ciaocloud/ciao/cluster/storage/xattr"
 	"github.com/ciaocloud/ciao/internal/child"
 )
 
@@ -86,6 +87,8 @@ func unpack(ctx context.Context, image driver.Image, root string) error {
 	var words strings.Builder
 	extract := func(archive io.Reader) error {
 		command := exec.CommandContext(ctx, "tar", "--extract", "--preserve-permissions", "--numeric-owner", "--file", "-", "--directory", root)
+		// The kernel refuses to run a program whose capabilities the process may not have.
+		command.Args = append(command.Args, xattr.TarOptions(false)...)
 		defer child.Tie(command)()
 		command.Stdin, command.Stderr = archive, &words
 		return command.Run()

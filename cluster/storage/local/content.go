@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
+	"github.com/ciaocloud/ciao/cluster/storage/xattr"
 )
 
 // fillDisk makes a disk with at least the given size. The upload has already checked that the image
@@ -88,7 +89,7 @@ func unpack(ctx context.Context, archive, directory string) error {
 func unpackOne(root *os.Root, header *tar.Header, content io.Reader) error {
 	name := strings.TrimPrefix(path.Clean("/"+header.Name), "/")
 	if name == "" {
-		return setOwnerAndMode(root, ".", header)
+		return setMetadata(root, ".", header)
 	}
 	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
 		return err
@@ -97,7 +98,7 @@ func unpackOne(root *os.Root, header *tar.Header, content io.Reader) error {
 	switch header.Typeflag {
 	case tar.TypeDir:
 		err = root.MkdirAll(name, 0o755)
-	case tar.TypeReg:
+	case tar.TypeReg, tar.TypeGNUSparse:
 		if err = unpackFile(root, name, content); err == nil {
 			err = root.Chtimes(name, time.Time{}, header.ModTime) // replicas must serve the same ETag
 		}
@@ -111,11 +112,17 @@ func unpackOne(root *os.Root, header *tar.Header, content io.Reader) error {
 	if err != nil {
 		return err
 	}
-	return setOwnerAndMode(root, name, header)
+	return setMetadata(root, name, header)
 }
 
-func setOwnerAndMode(root *os.Root, name string, header *tar.Header) error {
-	return errors.Join(root.Lchown(name, header.Uid, header.Gid), root.Chmod(name, header.FileInfo().Mode()&(os.ModePerm|os.ModeSetuid|os.ModeSetgid|os.ModeSticky)))
+func setMetadata(root *os.Root, name string, header *tar.Header) error {
+	file, err := root.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	mode := header.FileInfo().Mode() & (os.ModePerm | os.ModeSetuid | os.ModeSetgid | os.ModeSticky)
+	return errors.Join(file.Chown(header.Uid, header.Gid), file.Chmod(mode), xattr.Set(file, xattr.OfMember(header)))
 }
 
 func unpackFile(root *os.Root, name string, content io.Reader) error {

@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/storagetest"
+	"github.com/ciaocloud/ciao/cluster/storage/xattr/xattrtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -198,6 +199,34 @@ func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 	want := "bin drwxr-x--- 7 0 2\nbin/su -rwsr-xr-x 33 34 2\nbin/alias lrwxrwxrwx 0 0 1\ndrwxrws--- 999 998\n1000000000\n"
 	if string(got) != want {
 		t.Errorf("unpacked\n%swant\n%s", got, want)
+	}
+}
+
+func TestArchivesOfGNUTar(t *testing.T) {
+	require.Root(t)
+	source := t.TempDir()
+	tool(t, "sh", "-ec", "cd "+source+"; mkdir d; echo >d/program; chown 9 d/program; truncate -s 1M d/sparse")
+	xattrtest.Give(t, source, xattrtest.User)
+	xattrtest.Give(t, source+"/d", xattrtest.Default)
+	xattrtest.Give(t, source+"/d/program", xattrtest.User, xattrtest.Access, xattrtest.Capability)
+	through := func(options ...string) string {
+		archive, files := t.TempDir()+"/image.tar", t.TempDir()
+		tool(t, "tar", append(options, "-C", source, "-cf", archive, ".")...)
+		require.NoError(t, unpack(t.Context(), archive, files))
+		return files
+	}
+	for _, files := range []string{through("--xattrs"), through("--xattrs", "--acls")} {
+		xattrtest.Want(t, files, xattrtest.User)
+		xattrtest.Want(t, files+"/d", xattrtest.Default)
+		xattrtest.Want(t, files+"/d/program", xattrtest.User, xattrtest.Access, xattrtest.Capability)
+		xattrtest.Want(t, files+"/d/sparse") // it inherits no ACL
+	}
+	tool(t, "diff", "-r", source, through("--sparse", "--format=gnu"))
+	tool(t, "diff", "-r", source, through("--acls"))
+
+	malformed := tarImage(t, &tar.Header{Name: "file", PAXRecords: map[string]string{"SCHILY.acl.access": "user:7:rwx"}})
+	if err := unpack(t.Context(), malformed, t.TempDir()); !errors.Is(err, cluster.ErrInvalid) {
+		t.Errorf("an incomplete ACL: %v", err)
 	}
 }
 
