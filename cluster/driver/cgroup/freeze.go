@@ -23,8 +23,9 @@ type Freezer struct {
 	frozen sync.Map // by key: a func() error that thaws the group
 }
 
-// watchdog waits for EOF on its input or for a timeout, and then writes to a file.
-const watchdog = `trap '' HUP INT TERM; timeout -s KILL "$1" cat; echo "$2" >"$3"`
+// watchdog waits for EOF on its input or for a timeout, and then writes to a file. Without
+// --foreground, the timeout of uutils 0.0.30 never sends SIGKILL.
+const watchdog = `trap '' HUP INT TERM; timeout --foreground -s KILL "$1" cat; echo "$2" >"$3"`
 
 // Freeze freezes the first of the named groups that exists. The group thaws when Thaw is called
 // with the same key, when this process exits, or one second after the deadline of ctx. After an

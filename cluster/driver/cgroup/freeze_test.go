@@ -106,6 +106,29 @@ func TestWatchdogThawsAfterTheDeadline(t *testing.T) {
 	})
 }
 
+// Debian 13 has uutils 0.0.30, which needs the C library of that release.
+func TestWatchdogWithUutils(t *testing.T) {
+	require.Release(t)
+	if require.RanOnOwnMachine(t, func(t *testing.T) {
+		require.Command(t, "apt-get")
+		for _, name := range []string{"rust-coreutils", "libc6"} {
+			if said, err := exec.CommandContext(t.Context(), "../../../internal/tree/unpack-package", name, "trixie").CombinedOutput(); err != nil {
+				t.Fatalf("unpack %s: %v: %s", name, err, said)
+			}
+		}
+	}) {
+		return
+	}
+	const script = `#!/bin/sh
+cd ../../../bin
+exec libc6/usr/lib/*-gnu/ld-linux* --library-path libc6/usr/lib/*-gnu rust-coreutils/usr/bin/coreutils timeout "$@"`
+	programs := t.TempDir()
+	require.NoError(t, os.WriteFile(programs+"/timeout", []byte(script), 0o755))
+	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
+	require.NoError(t, exec.Command("timeout", "0", "true").Run())
+	TestWatchdogThawsAfterTheDeadline(t)
+}
+
 // A process with several threads and much memory, such as restic or QEMU, exits slowly.
 func TestRemoveWaitsForAFrozenProcessToExit(t *testing.T) {
 	const variable = "CIAO_TEST_EXIT"

@@ -15,6 +15,7 @@ type connection struct {
 	*engineClient
 	config Config
 	log    *slog.Logger
+	groups groupNames
 
 	life  context.Context // ends at Close; bounds calls that outlive their callers
 	end   context.CancelFunc
@@ -41,5 +42,6 @@ func (c *connection) inspect(ctx context.Context, id string) (found container.In
 	if cerrdefs.IsNotFound(err) {
 		return found, false, nil
 	}
+	c.groups.observe(found)
 	return found, err == nil, classify("look up the container of instance "+id, err)
 }

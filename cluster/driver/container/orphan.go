@@ -37,7 +37,7 @@ const orphanLimit = 10 * time.Second
 // endOrphan ends what an earlier engine left of a container that does not run, or that the engine
 // does not know. It says whether there was anything.
 func (d *Driver) endOrphan(ctx context.Context, containerID string) (was bool, err error) {
-	left, err := lastingRemains(ctx, containerID)
+	left, err := d.lastingRemains(ctx, containerID)
 	if err != nil || left.none() {
 		return false, err
 	}
@@ -63,7 +63,7 @@ func (d *Driver) endOrphan(ctx context.Context, containerID string) (was bool, e
 		if err := wait.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return true, fmt.Errorf("an earlier Docker Engine left %s of container %s, which cannot be removed: %w", left, containerID, err)
 		}
-		if left, err = remainsOf(containerID); err != nil {
+		if left, err = d.remainsOf(containerID); err != nil {
 			return true, err
 		}
 	}
@@ -95,8 +95,8 @@ type remains struct {
 	shims           []int // may be alone if containerd was killed while it started the container
 }
 
-func remainsOf(containerID string) (left remains, err error) {
-	left.groups = groupsOf(containerID)
+func (d *Driver) remainsOf(containerID string) (left remains, err error) {
+	left.groups = d.groupsOf(containerID)
 	for _, directory := range bundles {
 		if bundle := filepath.Join(directory, containerID); exists(bundle) {
 			left.bundles = append(left.bundles, bundle)
@@ -108,15 +108,15 @@ func remainsOf(containerID string) (left remains, err error) {
 
 // lastingRemains ignores a shim that is alone for a moment, as after the normal end of its
 // container.
-func lastingRemains(ctx context.Context, containerID string) (remains, error) {
-	left, err := remainsOf(containerID)
+func (d *Driver) lastingRemains(ctx context.Context, containerID string) (remains, error) {
+	left, err := d.remainsOf(containerID)
 	if err != nil || len(left.shims) == 0 || len(left.groups)+len(left.bundles) > 0 {
 		return left, err
 	}
 	if err := wait.Sleep(ctx, shimEnd); err != nil {
 		return remains{}, err
 	}
-	return remainsOf(containerID)
+	return d.remainsOf(containerID)
 }
 
 // shimEnd is much longer than a shim takes to end after its container.
@@ -132,11 +132,10 @@ func (r remains) String() string {
 	return strings.Join(what, ", ")
 }
 
-// groupsOf finds a container's control groups, in both versions and both of the engine's naming
-// schemes.
-func groupsOf(containerID string) []string {
+// groupsOf finds a container's control groups, in both versions.
+func (d *Driver) groupsOf(containerID string) []string {
 	var found []string
-	for _, name := range groupNames(containerID) {
+	for _, name := range d.groups.of(containerID) {
 		for _, pattern := range []string{filepath.Join(cgroup.Root, name), filepath.Join(cgroup.Root, "*", name)} {
 			groups, _ := filepath.Glob(pattern) // the pattern is well formed
 			found = append(found, groups...)

@@ -9,11 +9,6 @@ import (
 
 var _ driver.Pauser = (*Driver)(nil)
 
-// groupNames lists the names that the engine may have given a container's control group.
-func groupNames(containerID string) []string {
-	return []string{"docker/" + containerID, "system.slice/docker-" + containerID + ".scope"}
-}
-
 // Pause implements driver.Pauser. It bypasses the engine, so that the container resumes even if the
 // engine hangs or the launcher dies.
 func (d *Driver) Pause(ctx context.Context, id string) error {
@@ -21,7 +16,7 @@ func (d *Driver) Pause(ctx context.Context, id string) error {
 	if err != nil || !known || !d.owns(found.Config.Labels) || !found.State.Running || found.State.Paused {
 		return err
 	}
-	err = d.freezer.Freeze(ctx, id, cgroup.Root, groupNames(found.ID)...)
+	err = d.freezer.Freeze(ctx, id, cgroup.Root, d.groups.of(found.ID)...)
 	if err != nil {
 		if now, known, lookup := d.inspect(ctx, id); lookup == nil && (!known || !now.State.Running) {
 			return nil // it has just ended
@@ -40,5 +35,5 @@ func (d *Driver) Resume(ctx context.Context, id string) error {
 	if err != nil || !known || !d.owns(found.Config.Labels) || found.State.Paused {
 		return err
 	}
-	return driver.Classify(cgroup.Thaw(cgroup.Root, groupNames(found.ID)...))
+	return driver.Classify(cgroup.Thaw(cgroup.Root, d.groups.of(found.ID)...))
 }

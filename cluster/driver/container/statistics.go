@@ -31,7 +31,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 	d.each(len(running), func(i int) {
 		if taken[i] = d.sample(ctx, running[i].ID); taken[i] != nil {
 			reserved := d.reservationOf(ctx, running[i].Labels[LabelInstance], running[i].ID)
-			cgroup.Rank(cgroup.Root, taken[i].Used.Memory, reserved, groupNames(running[i].ID)...)
+			cgroup.Rank(cgroup.Root, taken[i].Used.Memory, reserved, d.groups.of(running[i].ID)...)
 		}
 	})
 	samples := map[string]cgroup.Sample{}
@@ -44,7 +44,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 }
 
 func (d *Driver) sample(ctx context.Context, containerID string) *cgroup.Sample {
-	if used, ok := cgroup.Read(cgroup.Root, groupNames(containerID)...); ok {
+	if used, ok := cgroup.Read(cgroup.Root, d.groups.of(containerID)...); ok {
 		return &cgroup.Sample{At: time.Now(), Used: used}
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
