@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -74,6 +75,7 @@ func (n node) containers() (driver.Driver, part, error) {
 	}
 	settings := container.Config{
 		Cluster: n.Config.Name, Node: n.id, Host: n.Config.Launcher.Docker, Log: n.logger,
+		PulledFile: filepath.Join(n.Config.Launcher.Directory, "pulled-images.json"),
 		// how many fewer is the launcher's to say
 		Parallel: cmp.Or(n.Config.Launcher.MaxParallelStarts, launcher.DefaultMaxParallelStarts()),
 	}

@@ -26,7 +26,11 @@ func (s *imageStore) baseImage(ctx context.Context, instance driver.Instance,
 		var usable bool
 		switch name, found, usable, err = s.usableImage(ctx, instance); {
 		case err != nil:
+		case usable && instance.Spec.Pull == cluster.PullNever: // it could not get the image back
+			s.pulled.forget(found.ID)
+			return name, found, nil
 		case usable:
+			s.pulled.touch(found.ID)
 			return name, found, nil
 		// An upload goes with any other container. A pulled name is only withdrawn by pullShared.
 		case fetches == 2 && instance.Image == nil:

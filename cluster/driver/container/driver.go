@@ -101,6 +101,8 @@ type Config struct {
 	// how many containers the engine creates and starts at a time; 0 is DefaultParallel
 	Parallel int
 	Log      *slog.Logger // nil logs nothing
+	// PulledFile, if set, keeps the list of pulled images for CollectImages across restarts.
+	PulledFile string
 	// WrapPull, if set, is called for each pull from a registry, and calls pull to carry it out.
 	WrapPull func(ctx context.Context, reference string, pull func(context.Context) error) error
 }

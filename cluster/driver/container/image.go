@@ -109,7 +109,9 @@ func (s *imageStore) pull(ctx context.Context, key, anonymous string, progress f
 
 // pullNow pulls an image. login is encoded, or empty.
 func (s *imageStore) pullNow(reference, login string, tell func(string)) error {
-	download := func(ctx context.Context) error { return s.download(ctx, reference, login, tell) }
+	download := func(ctx context.Context) error {
+		return s.recordPull(ctx, reference, func() error { return s.download(ctx, reference, login, tell) })
+	}
 	if s.config.WrapPull != nil {
 		return s.config.WrapPull(s.life, reference, download)
 	}

@@ -14,10 +14,11 @@ type imageStore struct {
 	configs *imageConfigs
 	pulls   sync.Map // a *pull by its key
 	retries retries
+	pulled  *pulledImages
 }
 
 func newImageStore(c *connection) *imageStore {
-	return &imageStore{connection: c, configs: &imageConfigs{engineClient: c.engineClient, cluster: c.config.Cluster, node: c.config.Node}}
+	return &imageStore{connection: c, pulled: openPulledImages(c.config.PulledFile, c.log), configs: &imageConfigs{engineClient: c.engineClient, cluster: c.config.Cluster, node: c.config.Node}}
 }
 
 func (s *imageStore) inspectImage(ctx context.Context, reference string) (image.InspectResponse, error) {
