@@ -142,7 +142,7 @@ func validPart(p cluster.Part) bool {
 	switch {
 	case len(problems) > 0, len(p.ID)+len(p.Name)+len(p.Target) > maxText:
 		return false
-	case p.SizeMiB < 0, p.SizeMiB > cluster.MaxVolumeMiB, p.Bytes < 0, p.Bytes > cluster.MaxVolumeMiB<<20:
+	case p.SizeMiB < 0, p.SizeMiB > cluster.MaxVolumeMiB, p.Bytes < 0, p.UniqueBytes < 0, p.DataBytes() > cluster.MaxVolumeMiB<<20:
 		return false
 	}
 	switch p.Role {
@@ -161,10 +161,11 @@ func validPart(p cluster.Part) bool {
 
 // leastMiB returns the smallest volume or disk size that can hold a part. A directory may be larger
 // than its volume, so for a backup the actual size counts: the quota must cover all data that
-// enters the cluster.
+// enters the cluster. If that size is unknown, hard links may have multiplied Bytes, so a backup
+// that a run of this cluster has made counts like a snapshot.
 func (c Copy) leastMiB(p cluster.Part) int64 {
-	if c.Source.Backup != "" || p.Content == cluster.ContentDisk {
-		return max(1, p.SizeMiB, mebibytes(p.Bytes))
+	if c.Source.Backup != "" && (c.run == 0 || p.UniqueBytes > 0) || p.Content == cluster.ContentDisk {
+		return max(1, p.SizeMiB, mebibytes(p.DataBytes()))
 	}
 	return max(1, p.SizeMiB)
 }

@@ -189,3 +189,20 @@ func TestNewVolumesStayOutOfBackups(t *testing.T) {
 		t.Errorf("backups leave out %q: %v", excluded, err)
 	}
 }
+
+func TestHardLinksNeedNoQuota(t *testing.T) {
+	for name, test := range map[string]struct {
+		run             uint64
+		unique, wantMiB int64
+	}{
+		"imported":                 {0, 50 << 20, 50},
+		"made here":                {1, 50 << 20, 50},
+		"made here by release 0.4": {1, 0, 10},
+	} {
+		b := forged()
+		b.Run, b.Parts[0].Bytes, b.Parts[0].UniqueBytes = test.run, 5000<<20, test.unique
+		if _, r, err := createInstance(t, open(t), b); err != nil || r.Parts[0].SizeMiB != test.wantMiB {
+			t.Errorf("%s: got %+v, %v, want %d MiB", name, r.Parts, err, test.wantMiB)
+		}
+	}
+}
