@@ -91,10 +91,31 @@ func (s *situation) chooseNode(r store.Reader) string {
 			node, users = cmp.Or(node, i.Node, homeOf(r, i)), append(users, i)
 		}
 	}
+	if node == "" && tied {
+		node = homeOfCompanions(r, s.volumes)
+	}
 	if node != "" {
 		return node
 	}
 	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), slices.ContainsFunc(s.volumes, cluster.Volume.Shared), users...)
+}
+
+// homeOfCompanions returns a connected node that has a volume which deleted services used together
+// with these, directly or through others. The services can only return if all are on one node.
+func homeOfCompanions(r store.Reader, volumes []cluster.Volume) string {
+	seen := map[[2]string]bool{}
+	for queue := slices.Clone(volumes); len(queue) > 0; queue = queue[1:] {
+		v := queue[0]
+		if n := state.Nodes.Peek(r, v.Node); n != nil && n.State != cluster.NodeMissing && state.Losable(v) {
+			return v.Node
+		}
+		for _, m := range v.Remembered() {
+			if service := [2]string{m.Project, m.Service}; !seen[service] {
+				seen[service], queue = true, append(queue, state.VolumesLeftBy(r, v.Tenant, m.Project, m.Service)...)
+			}
+		}
+	}
+	return ""
 }
 
 // homeOf returns the node that an instance's volumes, requirements or groups tie it to, if any. A
