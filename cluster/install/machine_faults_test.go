@@ -185,5 +185,7 @@ func TestMachineLeaveKeepsData(t *testing.T) {
 	first.once(ctx, "leave")
 	if saved, _ := filepath.Glob(filepath.Join(first.Root, "var/backups/*.backup")); len(saved) != 1 {
 		t.Errorf("the store was saved to %q, want one file", saved)
+	} else if data, err := os.ReadFile(saved[0]); !strings.Contains(string(data), "PRIVATE KEY") {
+		t.Errorf("the saved store lacks the CA key: %v", err)
 	}
 }

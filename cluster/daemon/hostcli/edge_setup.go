@@ -248,13 +248,13 @@ func (e *edgeCommands) exit() *cli.Command {
 It changes nothing if data would be lost, or if a host of its containers does not answer.`,
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete data, and abandon containers on silent hosts"}},
 		Action: e.local(func(run *cli.Context) error {
-			backup, err := e.machine.ExitEdge(run.Context, install.EdgeExit{Force: force, Save: saveBackup, Progress: printProgress(run)})
+			backup, err := e.machine.ExitEdge(run.Context, install.EdgeExit{Force: force, Save: saveBackup(e.machine), Progress: printProgress(run)})
 			if err != nil {
 				return err
 			}
 			fmt.Fprintln(run.App.ErrWriter, "This machine has left the edge, and ciao's files are removed.")
 			if backup != "" {
-				fmt.Fprintf(run.App.ErrWriter, "The tenants and workloads that you had added are saved in %s.\n", backup)
+				fmt.Fprintf(run.App.ErrWriter, "The tenants and workloads that you had added are saved in %s, with their cluster's CA key; keep that file private.\n", backup)
 			}
 			return nil
 		}),

@@ -20,6 +20,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -157,9 +159,9 @@ func (Commands) Leave() *cli.Command {
 			case withData && force:
 				return terminal.Usage("--with-data keeps the data that --force deletes; use one of them")
 			case withData:
-				backup, err = machine.LeaveWithData(run.Context, saveBackup, reportMoves(run.App.ErrWriter))
+				backup, err = machine.LeaveWithData(run.Context, saveBackup(machine), reportMoves(run.App.ErrWriter))
 			default:
-				backup, err = machine.Leave(run.Context, force, saveBackup)
+				backup, err = machine.Leave(run.Context, force, saveBackup(machine))
 			}
 			if err == nil && deletions > 0 {
 				fmt.Fprintf(run.App.ErrWriter, "The deleted data that this machine still had is purged (deletions: %d).\n", deletions)
@@ -167,7 +169,7 @@ func (Commands) Leave() *cli.Command {
 			switch {
 			case err != nil:
 			case backup != "":
-				fmt.Fprintf(run.App.ErrWriter, "This machine has left the cluster. The cluster's tenants and workloads are saved in %s.\n", backup)
+				fmt.Fprintf(run.App.ErrWriter, "This machine has left the cluster. The cluster's tenants and workloads are saved in %s, with its CA key; keep that file private.\n", backup)
 			default:
 				fmt.Fprintln(run.App.ErrWriter, "This machine has left the cluster, and the cluster's files are removed.")
 			}
@@ -188,9 +190,16 @@ func reportMoves(w io.Writer) func(api.Node) {
 	}
 }
 
-func saveBackup(file string, write func(io.Writer) error) error {
-	_, err := backupfile.Save(file, write)
-	return err
+// saveBackup adds the CA key to the last backup of a cluster's store. Leaving erases that key, and
+// the secrets and the repositories' passwords cannot be decrypted without it.
+func saveBackup(machine install.Machine) install.SaveBackup {
+	return func(file string, write func(io.Writer) error) error {
+		settings, err := config.Load(machine.ClusterFile())
+		if err == nil {
+			_, err = backupfile.Save(file, daemon.Environment{Config: settings}.AddAuthority(write))
+		}
+		return err
+	}
 }
 
 // ControllerCommand is `ciao start controller` or `ciao stop controller`.
