@@ -121,6 +121,16 @@ func (b *backupStory) backUpUnderKills(ctx context.Context) {
 		all, err := b.blue.Backups(ctx)
 		return err == nil && len(all) == 3
 	})
+	oldest := strings.Fields(b.ciao(0, "blue", "list", "backups", "--deleted", "--search", "db-2", "-f", "{{.name}}"))[0]
+	b.ciao(0, "blue", "undelete", "backup", oldest)
+	b.ciao(0, "blue", "create", "volume", "undeleted", "--from", oldest, "--part", "/data", "--wait")
+	b.ciao(0, "blue", "delete", "backup", oldest)
+	b.ciao(0, "blue", "update", "repository", "offsite", "--purge")
+	machinetest.Eventually(b, "the deleted backups are erased", commandLimit, func() bool {
+		all, err := b.blue.DeletedBackups(ctx)
+		return err == nil && len(all) == 0
+	})
+	b.ciao(1, "blue", "backup", "--instance", "db", "--wait") // it waits for the pruning; the hook is still broken
 	b.ciao(0, "blue", "list", "volumes")
 	b.ciao(0, "blue", "show", "repository", "offsite")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/metrics"
 )
@@ -44,8 +45,23 @@ func (s *Server) registerBackups(to audiences) {
 		changing(s.config.Controller.VerifyRepository), s.repositoryOf)
 
 	serveReads(s, to, backups, s.backupOf)
-	handleEmpty(s, to.tenants, operation("delete-backup", http.MethodDelete, "/backups/{ref}", "Remove a backup from its repository, or cancel an unfinished one", "backups"),
-		deleting(s.config.Controller.DeleteBackup))
+	handleEmpty(s, to.tenants, operation("delete-backup", http.MethodDelete, "/backups/{ref}", "Delete a backup, or cancel an unfinished one", "backups"),
+		s.deleteBackup)
+
+	serveReads(s, to, controller.Of(s.config.Controller, state.DeletedBackups), s.backupOf)
+	handleThing(s, to.tenants, action("undelete-backup", "/deleted-backups/{ref}/undelete", "Bring back a deleted or expired backup", "deleted-backups"),
+		changing(s.config.Controller.UndeleteBackup), s.backupOf)
+	handleEmpty(s, to.tenants, operation("delete-deleted-backup", http.MethodDelete, "/deleted-backups/{ref}", "Erase a deleted backup now", "deleted-backups"),
+		deleting(s.config.Controller.PurgeBackup))
+}
+
+func (s *Server) deleteBackup(ctx context.Context, in *removal) error {
+	in.note(ctx)
+	b, err := s.config.Controller.DeleteBackup(ctx, scopeOf(ctx), in.Ref, backup.Removal{Purge: in.Purge, Operator: callerOf(ctx).Operator}, in.match()...)
+	if err == nil && b.State == cluster.CopyDeleted {
+		tellUndo(ctx, deletion.Kept, api.Undo{Type: "backup", Name: b.Name, How: api.UndoPlain})
+	}
+	return err
 }
 
 func (s *Server) createRepository(ctx context.Context, in *creation[api.CreateRepository]) (cluster.Repository, error) {
@@ -65,10 +81,13 @@ func newRepository(ctx context.Context, request api.CreateRepository) cluster.Re
 func (s *Server) updateRepository(ctx context.Context, in *updateRepository) (cluster.Repository, error) {
 	callOf(ctx).noteFlag("--keep", in.Body.Keep != nil)
 	callOf(ctx).noteFlag("--take-over", in.Body.TakeOver)
+	callOf(ctx).noteFlag("--purge", in.Body.Purge)
+	settings := settingsOf(in.Body.RepositorySettings)
+	settings.Purge = in.Body.Purge
 	if r, whole := s.clusterRepository(ctx, in.Ref); whole {
-		return s.updateClusterRepository(ctx, r, in)
+		return s.updateClusterRepository(ctx, r, in, settings)
 	}
-	return s.config.Backups.Update(ctx, scopeOf(ctx), in.Ref, settingsOf(in.Body.RepositorySettings), in.Body.TakeOver, repositoryMatches(in.Matching))
+	return s.config.Backups.Update(ctx, scopeOf(ctx), in.Ref, settings, in.Body.TakeOver, repositoryMatches(in.Matching))
 }
 
 func (s *Server) deleteRepository(ctx context.Context, in *changeOfTenant) error {
@@ -130,6 +149,7 @@ func (s *Server) repositoryOf(r cluster.Repository) api.Repository {
 		Progress:    r.Progress,
 		Reason:      r.Reason,
 		Warnings:    r.Warnings,
+		Expired:     r.Expired,
 		Attention:   s.survey().Repository(r),
 	}
 }
@@ -139,6 +159,10 @@ func (s *Server) backupOf(b cluster.Backup) api.Backup {
 	kind, id, name := b.Subject.Identify()
 	if b.State == cluster.CopyReady && repository.Damage != "" {
 		b.Reason = "its repository is damaged, so it may not be restorable"
+	}
+	var expires time.Time
+	if !b.Deleted.IsZero() {
+		expires = backup.Deadline(repository, b.Deleted)
 	}
 	return api.Backup{
 		ID:             b.ID,
@@ -161,6 +185,9 @@ func (s *Server) backupOf(b cluster.Backup) api.Backup {
 		Warnings:       b.Warnings,
 		Created:        b.Created,
 		Taken:          b.Taken,
+		Kept:           backup.Exemption(b, time.Now()),
+		Deleted:        b.Deleted,
+		Expires:        expires,
 	}
 }
 

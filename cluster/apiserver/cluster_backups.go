@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
@@ -37,8 +38,8 @@ func (s *Server) clusterRepository(ctx context.Context, ref string) (cluster.Rep
 	return r, err == nil && r.Tenant == controller.Operator && s.config.ClusterBackups != nil
 }
 
-func (s *Server) updateClusterRepository(ctx context.Context, r cluster.Repository, in *updateRepository) (cluster.Repository, error) {
-	request, settings := in.Body, settingsOf(in.Body.RepositorySettings)
+func (s *Server) updateClusterRepository(ctx context.Context, r cluster.Repository, in *updateRepository, settings backup.Settings) (cluster.Repository, error) {
+	request := in.Body
 	request.Proof = ""
 	if err := repositoryMatches(in.Matching)(r); err != nil {
 		return r, err

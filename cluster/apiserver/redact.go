@@ -184,6 +184,7 @@ var openEvents = strings.Fields(`
 	RepositoryCreated RepositoryUpdated RepositoryVerified RepositoryFailing RepositoryDamaged
 	RepositoryTakenOver RepositoryYielded RepositoryDeleted
 	BackupSucceeded BackupsUnreadable BackupsVanished
+	BackupDeleted BackupUndeleted BackupsExpired BackupsPurged
 	Mapped MappingFailed Unmapped UnmappingFailed DomainActive HostReserved HostCertificateIssued
 	GatewayLost GatewayRestored StandInCreated StandInPromoted StandInRemoved
 	SecurityGroupCreated SecurityGroupChanged SecurityGroupAttached SecurityGroupDetached

@@ -42,6 +42,7 @@ var expected = map[string]string{
 		GET /repositories, GET /repositories/{}, GET /backups, GET /backups/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
 		GET /services, GET /services/{}, GET /jobs, GET /jobs/{}, GET /secrets, GET /secrets/{}, GET /secrets/{}/uses,
+		GET /deleted-backups, GET /deleted-backups/{},
 		GET /deletions, GET /deletions/{}, GET /sources, GET /sources/{}, GET /sources/{}/drift,
 		GET /services/{}/revisions, GET /services/{}/history, GET /logins, GET /logins/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
@@ -73,6 +74,7 @@ var expected = map[string]string{
 	"owner": `GET /users, POST /users, GET /users/{}, PATCH /users/{}, DELETE /users/{},
 		POST /users/{}/invitation, GET /api-keys, POST /api-keys, GET /api-keys/{}, DELETE /api-keys/{},
 		POST /repositories, PATCH /repositories/{}, DELETE /repositories/{}, DELETE /backups/{},
+		POST /deleted-backups/{}/undelete, DELETE /deleted-backups/{},
 		POST /users/{}/second-factor/reset, GET /audit, POST /domains, DELETE /domains/{}`,
 	"operator": `GET /nodes, GET /nodes/{}, DELETE /nodes/{}, POST /nodes/{}/evacuate, POST /nodes/{}/restore,
 		GET /nodes/{}/history, POST /tenants, PATCH /tenants/{}, DELETE /tenants/{}, PUT /tenants/{}/quota,
@@ -364,7 +366,7 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 		})
 	})
 	snapshot, restore, repository, backup := uuid.NewString(), uuid.NewString(), uuid.NewString(), uuid.NewString()
-	move := uuid.NewString()
+	move, deletedBackup := uuid.NewString(), uuid.NewString()
 	a.Change(func(tx store.Tx) error { // failed hooks quote their output
 		now, failed := time.Now(), cluster.CopyFailed
 		run := cluster.BackupRun{Number: 1, Started: now, Finished: now, Result: cluster.BackupFailed, Missed: []string{"instance web: " + password}}
@@ -373,10 +375,12 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 			state.Restores.Add(tx, cluster.Restore{ID: restore, Tenant: tenant, State: failed, Reason: password, Created: now, Finished: now}),
 			state.Moves.Add(tx, cluster.Move{ID: move, Tenant: tenant, Phase: cluster.MoveDone, Warnings: []string{password}, Created: now, Finished: now}),
 			state.Repositories.Add(tx, cluster.Repository{ID: repository, Name: "web", Tenant: tenant, State: cluster.CopyReady, Run: run, Created: now}),
+			state.DeletedBackups.Add(tx, cluster.Backup{ID: deletedBackup, Name: "old", Tenant: tenant, Repository: repository, State: cluster.CopyDeleted, Deleted: now}),
 			state.Backups.Add(tx, cluster.Backup{ID: backup, Name: "web", Tenant: tenant, Repository: repository, State: failed, Reason: password, Created: now}))
 	})
 	sure(c.PutSecurityGroup(ctx, "web", api.PutSecurityGroup{}))(t)
 	return map[string]string{
+		"deleted-backups": deletedBackup,
 		"security-groups": sure(c.SecurityGroup(ctx, "web"))(t).ID,
 
 		"snapshots":    snapshot,

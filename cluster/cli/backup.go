@@ -18,7 +18,7 @@ var backups = noun[api.Backup]{
 	Noun:        nouns.Backups,
 	example:     "db-20270101-030000",
 	listUsage:   "List backups",
-	removeUsage: "Remove backups from their repositories, or cancel unfinished ones",
+	removeUsage: "Delete backups, or cancel unfinished ones",
 }
 
 func (s *session) backup() *cli.Command {

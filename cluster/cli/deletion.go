@@ -41,8 +41,8 @@ func deletedOf(word string) noun[api.Deletion] {
 	return n
 }
 
-// withDeleted adds --deleted to the command that lists volumes or instances.
-func withDeleted(word string, command func(*session) *cli.Command) func(*session) *cli.Command {
+// withDeleted adds --deleted to the command that lists volumes, instances or backups.
+func withDeleted[T any](n noun[T], command func(*session) *cli.Command) func(*session) *cli.Command {
 	return func(s *session) *cli.Command {
 		list := command(s)
 		list.Flags = append(list.Flags, &cli.BoolFlag{Name: "deleted", Usage: "list the deleted ones that can be undeleted"})
@@ -52,9 +52,9 @@ func withDeleted(word string, command func(*session) *cli.Command) func(*session
 				return present(run)
 			}
 			if run.Args().Present() || slices.ContainsFunc([]string{"state", "node", "label", "watch"}, run.IsSet) {
-				return terminal.Usage("with --deleted, select by --search only; `ciao list deletions` can --watch")
+				return terminal.Usage("with --deleted, select by --search only; `ciao list %s` can --watch", n.Plural)
 			}
-			n, query := deletedOf(word), client.Query{Search: run.String("search"), Sort: run.String("sort"), Limit: run.Int("limit"), Offset: run.Int("offset")}
+			query := client.Query{Search: run.String("search"), Sort: run.String("sort"), Limit: run.Int("limit"), Offset: run.Int("offset")}
 			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 				items, err := n.List(c, ctx)
 				if err == nil {
@@ -72,9 +72,9 @@ func withDeleted(word string, command func(*session) *cli.Command) func(*session
 
 func (s *session) undelete() *cli.Command {
 	return &cli.Command{
-		Name: "undelete", Usage: "Bring back deleted volumes and instances with their data",
+		Name: "undelete", Usage: "Bring back deleted volumes, instances and backups",
 		UsageText:   "  ciao undelete volume data\n  ciao undelete instance db --as db-old",
-		Subcommands: []*cli.Command{undeleteCommand(s, volumes), undeleteCommand(s, instances)},
+		Subcommands: []*cli.Command{undeleteCommand(s, volumes), undeleteCommand(s, instances), s.undeleteBackup()},
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 func entries() []entry {
 	return []entry{
 		{instances, verbs{"create": (*session).createInstance, "update": (*session).updateInstance,
-			"list": withDeleted("instance", (*session).listInstances), "delete": (*session).deleteInstance}},
+			"list": withDeleted(deletedOf("instance"), (*session).listInstances), "delete": (*session).deleteInstance}},
 		{services, verbs{"create": (*session).createService, "update": (*session).updateService, "delete": (*session).deleteService}},
 		{routes, nil},
 		{domains, verbs{"create": (*session).createDomain, "delete": (*session).deleteDomain}},
@@ -30,14 +30,15 @@ func entries() []entry {
 		{workloads, verbs{"create": (*session).createWorkload}},
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
 		{volumes, verbs{"create": (*session).createVolume, "update": (*session).updateVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume,
-			"list": withDeleted("volume", volumes.listCommand), "delete": (*session).deleteVolume}},
+			"list": withDeleted(deletedOf("volume"), volumes.listCommand), "delete": (*session).deleteVolume}},
 		{deletions, nil},
 		{snapshots, verbs{"create": (*session).createSnapshot}},
 		{restores, nil},
 		{moves, nil},
 		{secrets, verbs{"create": (*session).createSecret, "update": (*session).updateSecret}},
 		{repositories, verbs{"create": (*session).createRepository, "update": (*session).updateRepository, "delete": (*session).deleteRepository}},
-		{backups, verbs{"show": (*session).showBackup}},
+		{backups, verbs{"show": (*session).showBackup, "list": withDeleted(deletedBackups, backups.listCommand), "delete": (*session).deleteBackup}},
+		{deletedBackups, nil},
 		{registryLogins, verbs{"create": (*session).createRegistryLogin}},
 		{sshKeys, verbs{"create": (*session).createSSHKey}},
 		{nodes, verbs{"list": (*session).listNodes}},
@@ -88,7 +89,7 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"list", "projects sources", "List projects, or those whose files are stored"},
 	{"list", "deletions snapshots restores moves", "List deleted data, snapshots, or recent restores or moves"},
 	{"list", "secrets logins ssh-keys", "List secrets or logins, without values, or SSH keys"},
-	{"list", "repositories backups files", "List backups, their repositories, or the files in a copy"},
+	{"list", "repositories backups deleted-backups files", "List backups, their repositories, or the files in a copy"},
 	{"list", "nodes controllers", "List the nodes, or the controllers (operator)"},
 	{"list", "pools external-ips", "List the pools of external IPs, or the tenant's addresses"},
 	{"list", "users api-keys", "List users and their roles, or API keys (owner)"},
@@ -101,11 +102,11 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"show", "deletion snapshot restore move", "Show details of deleted data, snapshots, restores or moves"},
 	{"show", "project source", "Show details of projects, or of their stored files"},
 	{"show", "secret login", "Show details of secrets or registry logins"},
-	{"show", "repository backup", "Show repositories, or backups and how restic reads them"},
+	{"show", "repository backup deleted-backup", "Show repositories, or backups and how restic reads them"},
 	{"delete", "secret source", "Delete secrets that nothing uses, or the stored files of projects"},
 	{"delete", "repository backup", "Stop using repositories, which keep their backups; or remove backups"},
 	{"delete", "user api-key", "Delete users with all their credentials, or revoke API keys (owner)"},
-	{"delete", "deletion snapshot", "Erase deleted data or snapshots; this cannot be undone"},
+	{"delete", "deletion snapshot deleted-backup", "Erase deleted data or snapshots; this cannot be undone"},
 }
 
 // A namer supplies the values of an argument, for completion and hints.
@@ -261,7 +262,7 @@ func (n noun[T]) withTenant(columns []column[T], items []T) []column[T] {
 }
 
 // pluralInProse turns a noun of the command line, such as ssh-keys, into its English spelling.
-var pluralInProse = strings.NewReplacer("api-", "API ", "ssh-", "SSH ", "-ips", " IPs", "security-", "security ", "cncis", "CNCIs", "logins", "registry logins")
+var pluralInProse = strings.NewReplacer("api-", "API ", "ssh-", "SSH ", "-ips", " IPs", "security-", "security ", "deleted-", "deleted ", "cncis", "CNCIs", "logins", "registry logins")
 
 func (n noun[T]) showCommand(s *session) *cli.Command {
 	columns := n.DetailColumns()

@@ -159,15 +159,16 @@ func (s *session) updateRepository() *cli.Command {
   ciao update repository offsite --take-over`,
 		Description: "A new --keep applies at the end of the next run. An empty --schedule backs up only on request.",
 		Flags: repositoryFlags("`FILE` with another password that opens it",
-			&cli.BoolFlag{Name: "take-over", Usage: "write to an attached repository, and apply --keep to its backups"}),
+			&cli.BoolFlag{Name: "take-over", Usage: "write to an attached repository, and apply --keep to its backups"},
+			&cli.BoolFlag{Name: "purge", Usage: "erase its deleted and expired backups now, and free their space"}),
 		BashComplete: s.complete(repositories),
 		Action: func(run *cli.Context) error {
 			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
-				request := api.UpdateRepository{TakeOver: run.Bool("take-over")}
+				request := api.UpdateRepository{TakeOver: run.Bool("take-over"), Purge: run.Bool("purge")}
 				if request.RepositorySettings, err = repositorySettings(run, nil); err != nil {
 					return r, err
 				} else if request == (api.UpdateRepository{}) {
-					return r, terminal.Usage("nothing to change; give --schedule, --keep, --credentials or --take-over")
+					return r, terminal.Usage("nothing to change; give --schedule, --keep, --credentials, --purge or --take-over")
 				}
 				if request.Proof, err = s.prove(run, request); err != nil {
 					return r, err

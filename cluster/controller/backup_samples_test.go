@@ -23,6 +23,10 @@ func init() {
 			State: cluster.CopyReady, Subject: cluster.Subject{Volumes: []cluster.Volume{v}}, Manifest: "0123abcd", Created: now, Taken: now,
 			Parts: []cluster.Part{{ID: "4567abcd", Role: cluster.PartVolume, Volume: v.ID, Content: v.Content, SizeMiB: v.SizeMiB, Bytes: 1}},
 		}
-		return errors.Join(state.Repositories.Add(tx, r), state.Backups.Add(tx, b))
+		deleted := b
+		deleted.ID, deleted.Name = "bbbbbbbb-0000-4000-8000-0000000000b3", "data-20270101-020000"
+		deleted.State, deleted.Deleted, deleted.Expired = cluster.CopyDeleted, now, true
+		b.Lost, b.Undeleted = []string{v.LineageID()}, now
+		return errors.Join(state.Repositories.Add(tx, r), state.Backups.Add(tx, b), state.DeletedBackups.Add(tx, deleted))
 	})
 }

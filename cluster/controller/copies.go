@@ -84,9 +84,19 @@ func (c *Controller) StartBackup(ctx context.Context, scope, ref string, instanc
 	})
 }
 
-// DeleteBackup removes a backup from its repository, or cancels an unfinished one.
-func (c *Controller) DeleteBackup(ctx context.Context, scope, ref string, match ...Tag) error {
-	_, err := Of(c, state.Backups).Change(ctx, scope, ref, match, backup.Delete)
+// DeleteBackup deletes a backup, or cancels an unfinished one.
+func (c *Controller) DeleteBackup(ctx context.Context, scope, ref string, how backup.Removal, match ...Tag) (cluster.Backup, error) {
+	return Of(c, state.Backups).Change(ctx, scope, ref, match, func(tx store.Tx, b *cluster.Backup) error { return backup.Delete(tx, b, how) })
+}
+
+// UndeleteBackup returns a deleted backup to the list.
+func (c *Controller) UndeleteBackup(ctx context.Context, scope, ref string, match ...Tag) (cluster.Backup, error) {
+	return Of(c, state.DeletedBackups).Change(ctx, scope, ref, match, backup.Undelete)
+}
+
+// PurgeBackup erases a deleted backup now.
+func (c *Controller) PurgeBackup(ctx context.Context, scope, ref string, match ...Tag) error {
+	_, err := Of(c, state.DeletedBackups).Change(ctx, scope, ref, match, backup.Purge)
 	return err
 }
 

@@ -37,17 +37,21 @@ var backupPages = nounPages[api.Backup]{
 	buttons:  func(r *request, b api.Backup) []button { return copyOfBackup(b).buttons(r) },
 	fixed:    func(b api.Backup) bool { return b.Managed || b.Tenant == "" },
 	loss: func(b api.Backup) string {
-		return "It is removed from repository " + b.RepositoryName + ". This cannot be undone."
+		if b.State != cluster.CopyReady {
+			return "It is " + string(b.State) + ", and cannot be restored."
+		}
+		return "It stays in repository " + b.RepositoryName + " for seven days, during which you can undelete it from Deleted backups."
 	},
 }
 
 // backupTabs are the lists that share the navigation's entry Backups.
-var backupTabs = []string{"backups", "repositories", "restores"}
+var backupTabs = []string{"backups", "repositories", "restores", "deleted-backups"}
 
 func (s *Site) copyRoutes() {
 	snapshotPages.register(s)
 	backupPages.register(s)
 	s.fileRoutes()
+	s.deletedBackupRoutes()
 	s.page("/t/{tenant}/instances/{name}/data", instanceCopies)
 	for _, kind := range []string{"instance", "volume"} {
 		s.form("/"+kind+"s/{ref}/snapshot", snapshotForm(kind), takeSnapshot(kind))

@@ -242,6 +242,8 @@ func TestFailedBackupsAndRestoresAreShown(t *testing.T) {
 	d.until(path, "a pack is missing").Expect(t, 200, ">damaged<")
 
 	// The simulated node cannot read its repositories.
+	require.NoError(t, d.Client.DeleteBackup(t.Context(), made(d.Client.Backups(t.Context()))(t)[0].ID))
+	d.press(d.follow(d.Get("/t/blue/backups"), "Deleted backups"), "Undelete").Expect(t, 200, "is back")
 	d.press(d.follow(d.follow(d.Get("/t/blue/backups"), "Restore…"), "New volume"), "Create volume", "name", "trial").Expect(t, 200)
 	failed := d.follow(d.until("/t/blue/volumes/trial", "Its restore has failed"), "See the restore from backup [-a-z0-9]+")
 	if again := d.press(failed, "Retry").Expect(t, 200, "The restore has begun"); again.Path == failed.Path {
@@ -286,6 +288,7 @@ func TestDataButtonsFollowRoles(t *testing.T) {
 			{"deletions", "Purge…", cluster.RoleMember},
 			{"backups/" + backup, "Restore…", cluster.RoleMember},
 			{"backups/" + backup, "Delete…", cluster.RoleOwner},
+			{"deleted-backups", "Undelete", cluster.RoleOwner},
 			{"repositories", "Create repository", cluster.RoleOwner},
 			{"repositories/offsite", "Back up now", cluster.RoleMember},
 			{"repositories/offsite", "Verify", cluster.RoleMember},

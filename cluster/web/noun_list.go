@@ -64,7 +64,7 @@ func (n nounPages[T]) list(r *request) (page, error) {
 		data.Headings[0].Order, data.Headings[0].Address = "", r.With("sort", "name", "offset", "")
 	}
 	for _, tab := range n.tabs {
-		data.Tabs = append(data.Tabs, link{Title: capitalized(tab), Path: r.Path(tab), Current: tab == n.Plural})
+		data.Tabs = append(data.Tabs, link{Title: capitalized(strings.ReplaceAll(tab, "-", " ")), Path: r.Path(tab), Current: tab == n.Plural})
 	}
 	data.Buttons = slices.ContainsFunc(data.Rows, func(row nounRow) bool { return len(row.Buttons) > 0 })
 	n.offerCreation(r, &data)

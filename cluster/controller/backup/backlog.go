@@ -84,7 +84,7 @@ func around(view store.Reader, r cluster.Repository, id string) situation {
 		s.volumes = append(s.volumes, volumes[id])
 	}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(volumes)), maps.Keys(s.instances)) {
-		for b := range state.Backups.By(view, state.ByOriginal, id) {
+		for _, b := range allBy(view, state.ByOriginal, id) {
 			if b.Repository == r.ID && b.Run == r.Run.Number {
 				s.backups = append(s.backups, b)
 			}

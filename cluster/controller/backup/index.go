@@ -25,8 +25,8 @@ func OriginOf(b cluster.Backup) string { return cmp.Or(b.Origin, b.ID) }
 // running.
 func (r *runner) index(ctx context.Context, repository cluster.Repository) error {
 	request, known := task.Maintain{List: true}, map[string]cluster.Backup{}
-	for b := range state.Backups.By(r.env.Store.Latest(), state.ByRepository, repository.ID) {
-		if stored(b) || b.State == cluster.CopyDeleting {
+	for _, b := range allBy(r.env.Store.Latest(), state.ByRepository, repository.ID) {
+		if stored(b) || b.State == cluster.CopyDeleted || b.State == cluster.CopyDeleting {
 			request.Known, known[OriginOf(b)] = append(request.Known, OriginOf(b)), b
 		}
 	}
@@ -89,7 +89,7 @@ func (r *runner) yield(ctx context.Context, id string, manifests []task.Manifest
 }
 
 // dropUnlisted removes the rows without a manifest, and returns the names of those that were ready.
-// In a read-only repository, it also cancels deletions.
+// In a read-only repository, it also cancels erasures.
 func (r *runner) dropUnlisted(ctx context.Context, id string, known map[string]cluster.Backup, listed map[string]bool) (vanished []string, err error) {
 	repository, _ := state.Repositories.Get(r.env.Store.Latest(), id)
 	for origin, b := range known {
@@ -97,13 +97,19 @@ func (r *runner) dropUnlisted(ctx context.Context, id string, known map[string]c
 			continue
 		}
 		_, err := r.env.Store.Update(ctx, func(tx store.Tx) (err error) {
-			switch now, missing := state.Backups.Get(tx, b.ID); {
+			now, missing := state.Backups.Get(tx, b.ID)
+			if missing != nil {
+				now, missing = state.DeletedBackups.Get(tx, b.ID)
+			}
+			switch {
 			case missing != nil:
 			case !listed[origin]:
-				err = state.Backups.Remove(tx, now)
+				err = tableOf(now).Remove(tx, now)
 			case now.State == cluster.CopyDeleting:
-				now.State = cluster.CopyReady
-				err = state.Backups.Put(tx, now)
+				if now.State = cluster.CopyDeleted; now.Deleted.IsZero() {
+					now.State = cluster.CopyReady
+				}
+				err = tableOf(now).Put(tx, now)
 			}
 			return err
 		})

@@ -85,7 +85,7 @@ func (m *model) play() {
 			_, stored := r.Manifests[OriginOf(b)]
 			m.check(b.State == cluster.CopyReady && stored, "backup %s is %s, stored: %t", b.Name, b.State, stored)
 		}
-		m.check(len(r.Manifests) == len(m.backups()), "%d manifests, %d rows", len(r.Manifests), len(m.backups()))
+		m.check(len(r.Manifests) == len(m.backups())+len(m.world.deleted()), "%d manifests, %d rows", len(r.Manifests), len(m.backups()))
 	})
 }
 
@@ -176,6 +176,11 @@ func (m *model) observe(commits <-chan store.Commit) {
 				m.checkNotNewest(change.Old)
 			}
 		}
+		for change := range state.DeletedBackups.Changes(commit) {
+			if !change.Deleted { // it still counts for its run
+				m.rows[change.Key] = change.New
+			}
+		}
 		for change := range state.Repositories.Changes(commit) {
 			if run := change.New.Run; change.Old.Run.Unfinished() && !run.Unfinished() {
 				m.checkRun(run)
@@ -191,7 +196,7 @@ func (m *model) checkNotNewest(gone cluster.Backup) {
 	}
 	for _, v := range m.volumes {
 		named := func(b cluster.Backup) bool {
-			return slices.ContainsFunc(b.Parts, func(p cluster.Part) bool { return p.Name == v.Name })
+			return slices.ContainsFunc(b.Parts, func(p cluster.Part) bool { return p.Volume == v.ID })
 		}
 		later := false
 		for _, b := range m.rows {

@@ -40,10 +40,11 @@ const (
 // situation is the input of plan for one repository.
 type situation struct {
 	repository cluster.Repository
-	backups    []cluster.Backup
-	inventory                  // only during a run
-	restored   map[string]bool // the ids of the backups that unfinished restores need
-	reading    bool            // one of those restores is running
+	backups    []cluster.Backup // including the deleted ones
+	census     func() census    // computed on first use
+	inventory                   // only during a run
+	restored   map[string]bool  // the ids of the backups that unfinished restores need
+	reading    bool             // one of those restores is running
 	unsettled  bool
 	now        time.Time
 	batch      int // the most backups that a step may change
@@ -54,19 +55,20 @@ type situation struct {
 // step holds the rows to write next. A step without writes may instead have a chore, or a time to
 // plan again.
 type step struct {
-	repository  *cluster.Repository
-	forget      bool            // remove the repository's row
-	add         *cluster.Backup // without id and name
-	put, remove []cluster.Backup
-	event       cluster.Event
-	backlog     backlog // the subjects that the run can start next
+	repository    *cluster.Repository
+	forget        bool            // remove the repository's row
+	add           *cluster.Backup // without id and name
+	put, remove   []cluster.Backup
+	expire, erase []cluster.Backup // see Expire and Erase
+	event         cluster.Event
+	backlog       backlog // the subjects that the run can start next
 
 	chore chore
 	at    time.Time
 }
 
 func (s step) writes() bool {
-	return s.repository != nil || s.forget || s.add != nil || len(s.put)+len(s.remove) > 0
+	return s.repository != nil || s.forget || s.add != nil || len(s.put)+len(s.remove)+len(s.expire)+len(s.erase) > 0
 }
 
 // chore is maintenance of a repository. Its value completes "could not …".
@@ -100,6 +102,10 @@ func plan(s situation) step {
 	if maintenance.chore != "" {
 		return maintenance
 	}
+	tidying := s.tidy()
+	if tidying.writes() {
+		return tidying
+	}
 	if r.Run.Unfinished() {
 		if failed := s.where(func(b cluster.Backup) bool { return b.State == cluster.CopyFailed }); len(failed) > 0 {
 			return step{remove: s.limit(failed)}
@@ -114,7 +120,7 @@ func plan(s situation) step {
 		r.Run.Scheduled = true
 		return step{repository: &r}
 	}
-	return step{at: earlier(next, maintenance.at)}
+	return step{at: earlier(next, earlier(maintenance.at, tidying.at))}
 }
 
 // chore returns the chore that is due, if any. It does not need the inventory.
@@ -250,8 +256,8 @@ const Unreliable = "potentially all data: the repository was damaged, and the ne
 
 // finish applies retention, and then records the run's result.
 func (s situation) finish(r cluster.Repository, missed []string) step {
-	if changed := s.retain(); len(changed) > 0 {
-		return step{put: s.limit(changed)}
+	if next := s.retain(); next.writes() {
+		return next
 	}
 	run := &r.Run
 	if len(run.Only) > 0 && run.Subjects == 0 {

@@ -43,6 +43,7 @@ type Settings struct {
 	Schedule    *string
 	TimeZone    *string
 	Keep        *cluster.Retention
+	Purge       bool // in an update: also erase the deleted backups
 }
 
 // ApplyTo changes a repository's schedule and retention, and validates the result.
@@ -146,8 +147,14 @@ func (m *Manager) Update(ctx context.Context, scope, ref string, settings Settin
 			}
 			what = Event(r, cluster.Info, "RepositoryTakenOver", "was taken over.")
 		}
-		return cmp.Or(state.Repositories.Update(tx, r), state.PutEvent(tx, what))
+		if settings.Purge {
+			err = CheckPurge(tx, r)
+		}
+		return cmp.Or(err, state.Repositories.Update(tx, r), state.PutEvent(tx, what))
 	})
+	if err == nil && settings.Purge {
+		err = m.purgeAll(ctx, r)
+	}
 	return r, err
 }
 

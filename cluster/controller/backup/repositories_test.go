@@ -87,12 +87,12 @@ func TestAttachAndTakeOver(t *testing.T) {
 		second.volume("own", "a")
 		r := second.create(Settings{Schedule: keep.Schedule, Keep: &cluster.Retention{Last: 1}})
 		second.check(r.ReadOnly && r.State == cluster.CopyReady && len(r.Warnings) == 0, "attached: %+v", r)
-		second.expect(slices.Repeat([]string{"instance db: /image-data data"}, 3)...)
+		second.expect(slices.Repeat([]string{"instance db: /image-data data"}, 5)...) // only the first cluster knows which are deleted
 		second.refused(second.request(), cluster.ErrConflict, "--take-over")
 		second.refused(second.deleteBackup(second.backups()[0].ID), cluster.ErrConflict, "--take-over")
 		second.pass(Week + 30*time.Minute)
 		second.check(second.tasks(func(r task.Request) bool { return r.Backup != nil }) == 0 && second.Health().Overdue == 1, "it wrote, or is silent about not doing so")
-		second.check(first.stored() == 3 && len(second.backups()) == 3 && time.Since(second.backups()[0].Taken) < 5*time.Hour, "its list is not current")
+		second.check(len(second.backups()) == first.stored() && time.Since(second.backups()[0].Taken) < Week+4*time.Hour, "its list is not current")
 
 		// Once the second cluster has written a backup, the first deletes nothing more.
 		_, err := second.Update(first.t.Context(), red, "offsite", Settings{Keep: &cluster.Retention{}}, true, anyVersion)
@@ -162,6 +162,13 @@ func TestManagedRepository(t *testing.T) {
 		for _, err := range []error{err, w.Delete(w.t.Context(), red, child.Name, anyVersion), w.deleteBackup(w.backups()[0].ID)} {
 			w.refused(err, cluster.ErrPermission, "whole cluster")
 		}
+		asOperator := func(tx store.Tx, b *cluster.Backup) error { return Delete(tx, b, Removal{Operator: true}) }
+		last := w.backups()[0]
+		w.refused(w.apply(asOperator, last), cluster.ErrPermission, "whole cluster")
+		last.Lost = lineagesOf(last)
+		require.NoError(w.t, w.apply(asOperator, last))
+		w.refused(w.apply(Purge, w.deleted()[0]), cluster.ErrPermission, "whole cluster")
+		w.refused(w.apply(Undelete, w.deleted()[0]), cluster.ErrOverQuota, "stored_backups")
 		_, err = w.Create(w.t.Context(), cluster.Repository{Tenant: red, Name: "vault", Address: bucket + "2"}, access(Settings{}))
 		require.NoError(w.t, err)
 		_, err = w.Create(w.t.Context(), cluster.Repository{Tenant: red, Name: "third", Address: bucket + "3"}, access(Settings{}))

@@ -42,29 +42,6 @@ func Verify(tx store.Tx, r *cluster.Repository) error {
 	return cmp.Or(CheckSettled(tx), state.Repositories.Put(tx, *r))
 }
 
-// Delete begins to remove a backup from its repository. An unfinished one is cancelled, and stays
-// as failed, so that its run does not count as complete.
-func Delete(tx store.Tx, b *cluster.Backup) error {
-	r, err := state.Repositories.Get(tx, b.Repository)
-	if err != nil {
-		return state.NoSuch("backup", b.Name)
-	}
-	if err := cmp.Or(CheckOwn(r), CheckSettled(tx), checkUnused(tx, *b)); err != nil {
-		return err
-	}
-	switch {
-	case b.State == cluster.CopyFailed:
-		return state.Backups.Remove(tx, *b)
-	case unfinished(*b):
-		b.State, b.Reason, b.Progress = cluster.CopyFailed, "it was cancelled on request", cluster.CopyProgress{}
-		return state.Backups.Put(tx, *b)
-	case r.ReadOnly:
-		return readOnly(r)
-	}
-	b.State, r.Retry = cluster.CopyDeleting, time.Time{}
-	return cmp.Or(state.Backups.Put(tx, *b), state.Repositories.Put(tx, r))
-}
-
 func checkUnused(r store.Reader, b cluster.Backup) error {
 	return cluster.Wrap(subject.CheckUnused(r, b.Tenant, b.ID), "backup %s", b.Name)
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
@@ -69,93 +71,119 @@ func outlived(keep cluster.Retention, passed time.Duration) bool {
 	return hours > 0 && passed.Hours() >= max(hours, 24)
 }
 
-// Retention applies per series. A backup belongs to the series of its instance and of each of its
-// volumes, so a volume keeps its history when it moves to another instance. Service members and
-// named volumes are identified by name.
-
-func instanceSeries(i cluster.Instance) string {
-	if i.Service != "" {
-		return "member/" + i.Name
-	}
-	return "instance/" + i.ID
-}
-
-func volumeSeries(v cluster.Volume) string { return "volume/" + cmp.Or(v.Name, v.ID) }
-
-func seriesOf(b cluster.Backup) (series []string) {
-	if i := b.Subject.Instance; i != nil {
-		series = append(series, instanceSeries(*i))
-	}
-	for _, v := range b.Subject.Volumes {
-		if containsVolume(b, v.ID) {
-			series = append(series, volumeSeries(v))
+// Exemption says why a backup does not expire, whatever the policy; empty if it may.
+func Exemption(b cluster.Backup, now time.Time) string {
+	var lost []string
+	for _, p := range b.Parts {
+		if len(b.Lost) > 0 && slices.Contains(b.Lost, b.Subject.LineageOf(p)) {
+			lost = append(lost, subject.PartName(p))
 		}
 	}
-	return series
+	switch until := b.Undeleted.Add(Week); {
+	case b.State != cluster.CopyReady:
+	case len(lost) > 0:
+		return "it does not expire, because it is the last backup of lost data: " + strings.Join(lost, ", ")
+	case now.Before(until):
+		return "it was undeleted, so it does not expire before " + until.UTC().Format("2006-01-02 15:04 MST")
+	}
+	return ""
 }
 
-// retain returns the backups that retention changes, oldest first. Backups that no series keeps are
-// marked as deleting. The newest of a series records when its subject was first found deleted.
-func (s situation) retain() (changed []cluster.Backup) {
+// ready returns the backups that can be restored, newest first.
+func (s situation) ready() []cluster.Backup {
+	ready := s.where(func(b cluster.Backup) bool { return b.State == cluster.CopyReady })
+	sorting.Sort(ready, newestFirst)
+	return ready
+}
+
+func timesOf(backups []cluster.Backup) []time.Time {
+	times := make([]time.Time, len(backups))
+	for n, b := range backups {
+		times[n] = b.Taken
+	}
+	return times
+}
+
+// markLost returns the backups whose field Lost must change. A mark outlasts the lost volume or
+// instance, and is removed only when the data is back.
+func (s situation) markLost() (changed []cluster.Backup) {
+	ready, data, last := s.ready(), s.census(), map[string]lineages{}
+	for _, series := range data.seriesOf(ready) {
+		if newest := series.backups[0].ID; data.alive(series.of) {
+			last[newest] = append(last[newest], series.of.where(func(lineage string) bool { return data[lineage].lost })...)
+		}
+	}
+	for _, b := range ready {
+		lost := append(last[b.ID], b.Lost...).where(func(lineage string) bool { return !data[lineage].intact })
+		slices.Sort(lost)
+		if lost = slices.Compact(lost); !slices.Equal([]string(lost), b.Lost) {
+			b.Lost = lost
+			changed = append(changed, b)
+		}
+	}
+	return changed
+}
+
+// retain returns the next step of retention. Backups that no series keeps expire, oldest first. The
+// newest of a series records when its data was first found deleted.
+func (s situation) retain() step {
+	if changed := s.markLost(); len(changed) > 0 {
+		return step{put: s.limit(changed)}
+	}
 	r := s.repository
 	zone, err := time.LoadLocation(r.TimeZone)
-	// With damage, an old backup may be the only intact one. Without an index, rows may be stale.
-	if err != nil || r.Keep == (cluster.Retention{}) || r.Parent != "" || r.ReadOnly || r.Damage != "" || r.Indexed.IsZero() {
-		return nil
+	if err != nil || r.Keep == (cluster.Retention{}) || !s.mayDelete() {
+		return step{}
 	}
 	// Skip backups dated in the future, so that they cannot displace later ones.
-	ready := slices.DeleteFunc(slices.Clone(s.backups), func(b cluster.Backup) bool { return b.State != cluster.CopyReady || b.Taken.After(s.now) })
-	sorting.Sort(ready, func(a, b cluster.Backup) int { return cmp.Or(b.Taken.Compare(a.Taken), cmp.Compare(b.ID, a.ID)) })
-	members := map[string][]int{} // indexes into ready, by series
-	for n, b := range ready {
-		for _, series := range seriesOf(b) {
-			members[series] = append(members[series], n)
-		}
-	}
-	alive, kept, orphaned := s.aliveSeries(), map[int]bool{}, map[int]map[string]time.Time{}
-	for series, all := range members {
-		if newest := all[0]; !alive[series] {
-			since := cmp.Or(ready[newest].Orphaned[series], s.now)
-			if orphaned[newest] == nil {
-				orphaned[newest] = map[string]time.Time{}
+	ready := slices.DeleteFunc(s.ready(), func(b cluster.Backup) bool { return b.Taken.After(s.now) })
+	data, kept, orphaned := s.census(), map[string]bool{}, map[string]map[string]time.Time{}
+	for key, series := range data.seriesOf(ready) {
+		if newest := series.backups[0]; !data.alive(series.of) {
+			since := cmp.Or(newest.Orphaned[key], s.now)
+			if orphaned[newest.ID] == nil {
+				orphaned[newest.ID] = map[string]time.Time{}
 			}
-			if orphaned[newest][series] = since; outlived(r.Keep, s.now.Sub(since)) {
+			if orphaned[newest.ID][key] = since; outlived(r.Keep, s.now.Sub(since)) {
 				continue
 			}
 		}
 		// The policy also applies to the scheduled backups alone, so that requested runs cannot
 		// displace them.
-		scheduled := slices.DeleteFunc(slices.Clone(all), func(n int) bool { return r.Schedule == "" || !ready[n].Scheduled })
-		for _, group := range [][]int{all, scheduled} {
-			times := make([]time.Time, len(group))
-			for k, n := range group {
-				times[k] = ready[n].Taken
-			}
-			for k, keep := range keptIn(r.Keep, zone, times) {
-				kept[group[k]] = kept[group[k]] || keep
+		scheduled := slices.DeleteFunc(slices.Clone(series.backups), func(b cluster.Backup) bool { return r.Schedule == "" || !b.Scheduled })
+		for _, group := range [][]cluster.Backup{series.backups, scheduled} {
+			for n, keep := range keptIn(r.Keep, zone, timesOf(group)) {
+				kept[group[n].ID] = kept[group[n].ID] || keep
 			}
 		}
 	}
-	for n, b := range slices.Backward(ready) {
-		switch {
-		case !kept[n] && !s.restored[b.ID]:
-			b.State = cluster.CopyDeleting
-		case maps.EqualFunc(b.Orphaned, orphaned[n], time.Time.Equal):
-			continue
+	var expired, changed []cluster.Backup
+	for _, b := range slices.Backward(ready) {
+		if !kept[b.ID] && !s.restored[b.ID] && Exemption(b, s.now) == "" {
+			expired = append(expired, b)
+		} else if !maps.EqualFunc(b.Orphaned, orphaned[b.ID], time.Time.Equal) {
+			b.Orphaned = orphaned[b.ID]
+			changed = append(changed, b)
 		}
-		b.Orphaned = orphaned[n]
-		changed = append(changed, b)
 	}
-	return changed
+	if len(expired) > 0 {
+		return step{expire: s.limit(expired)}
+	}
+	return step{put: s.limit(changed)}
 }
 
-func (all inventory) aliveSeries() map[string]bool {
-	alive := map[string]bool{}
-	for _, i := range all.instances {
-		alive[instanceSeries(i)], alive["instance/"+i.ID] = true, true
+// mayDelete reports whether the loop may expire and erase backups. With damage, an old backup may
+// be the only intact one. Without an index, rows may be stale.
+func (s situation) mayDelete() bool {
+	r := s.repository
+	return r.Parent == "" && !r.ReadOnly && r.Damage == "" && !r.Indexed.IsZero()
+}
+
+// tidy returns the next step of retention between runs, or the time of the next one.
+func (s situation) tidy() step {
+	if changed := s.markLost(); len(changed) > 0 || !s.mayDelete() {
+		return step{put: s.limit(changed)}
 	}
-	for _, v := range all.volumes {
-		alive[volumeSeries(v)] = true
-	}
-	return alive
+	due, next := Erasable(s.repository, s.backups, s.now)
+	return step{erase: s.limit(due), at: next}
 }

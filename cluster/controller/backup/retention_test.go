@@ -70,12 +70,13 @@ func TestKeptAgreesWithRestic(t *testing.T) {
 	}
 }
 
-func TestSeriesContinueByName(t *testing.T) {
+func TestNamesakesDisplaceNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		member := func(i *cluster.Instance) { i.Service = "service" }
-		w.create(Settings{Keep: &cluster.Retention{Last: 2}})
-		for range 4 {
-			ids := []string{w.instance("db-1", "a", ownData, member).ID, w.instance("plain", "a", ownData).ID, w.volume("data", "b").ID}
+		w.create(Settings{Keep: &cluster.Retention{Last: 1}})
+		for range 2 {
+			ids := []string{w.instance("db-1", "a", ownData, member).ID, w.volume("data", "b").ID}
+			w.run()
 			w.run()
 			for _, id := range ids {
 				w.remove(id)
@@ -84,8 +85,73 @@ func TestSeriesContinueByName(t *testing.T) {
 		w.pass(2 * Week)
 		w.run()
 		// A policy without periods keeps the backups of deleted subjects.
-		w.expect(slices.Concat(slices.Repeat([]string{"instance db-1: /image-data", "volume data: data"}, 2), slices.Repeat([]string{"instance plain: /image-data"}, 4))...)
-		w.check(w.stored() == 8, "%d are stored", w.stored())
+		w.expect(slices.Repeat([]string{"instance db-1: /image-data", "volume data: data"}, 2)...)
+	})
+}
+
+func TestSingleVolumesDisplaceNoWholeInstance(t *testing.T) {
+	inWorld(t, func(w *world) {
+		db := w.instance("db", "a")
+		data, wal, logs := w.volume("data", "a", in(db)), w.volume("wal", "a", in(db)), w.volume("logs", "a", in(db))
+		w.create(Settings{Keep: &cluster.Retention{Daily: 1}})
+		w.run()
+		singly := func() {
+			w.run(data.ID, wal.ID)
+			w.pass(2 * day)
+			w.run(data.ID, wal.ID)
+		}
+		w.remove(logs.ID)
+		singly()
+		w.expect("instance db: data logs wal", "volume data: data", "volume wal: wal")
+		w.change(wal, in())
+		singly()
+		w.expect("volume data: data", "volume wal: wal")
+	})
+}
+
+func TestDirectoryThatIsGoneExpires(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.instance("db", "a", ownData)
+		w.create(Settings{Keep: &cluster.Retention{Daily: 1}})
+		w.run()
+		b := w.backups()[0]
+		b.Parts = []cluster.Part{{Role: cluster.PartImageVolume, Target: "/former"}}
+		w.write(func(tx store.Tx) error { return state.Backups.Put(tx, b) })
+		w.run()
+		w.expect("instance db: /former", "instance db: /image-data")
+		w.pass(day)
+		w.run()
+		w.expect("instance db: /image-data")
+	})
+}
+
+func TestLastBackupOfLostDataStays(t *testing.T) {
+	inWorld(t, func(w *world) {
+		db, data := w.instance("db", "a", ownData), w.volume("data", "a")
+		w.create(Settings{Schedule: new("@daily"), Keep: &cluster.Retention{Daily: 2}})
+		w.pass(2 * day)
+		held := db
+		held.State, held.Node, held.Cause = cluster.Stopped, "", cluster.CauseLocalData
+		w.write(func(tx store.Tx) error { return state.Instances.Put(tx, held) })
+		w.change(data, func(v *cluster.Volume) { v.State = cluster.VolumeLost })
+		w.pass(longestRest)
+		w.remove(db.ID)
+		w.remove(data.ID)
+		w.pass(2 * Week)
+		w.expect("instance db: /image-data", "volume data: data")
+		marked := func(want int) {
+			t.Helper()
+			w.pass(longestRest)
+			got := slices.DeleteFunc(w.backups(), func(b cluster.Backup) bool { return Exemption(b, time.Now()) == "" })
+			w.check(len(got) == want, "%d backups are exempt, want %d", len(got), want)
+		}
+		w.change(data, func(v *cluster.Volume) { v.Restoring = "restore" })
+		marked(2)
+		w.change(data, func(v *cluster.Volume) { v.Node = "deleted" })
+		marked(2)
+		w.change(data)
+		w.write(func(tx store.Tx) error { return state.Instances.Put(tx, db) })
+		marked(0)
 	})
 }
 
@@ -116,12 +182,12 @@ func TestRetentionSparesRestoresAndTheNewest(t *testing.T) {
 		w.refused(w.deleteBackup(oldest.ID), cluster.ErrConflict, "being restored")
 		w.run()
 		w.run()
-		w.check(w.stored() == 2 && w.backups()[0].ID == oldest.ID, "%d are stored", w.stored())
+		w.check(len(w.backups()) == 2 && w.backups()[0].ID == oldest.ID, "%d are listed", len(w.backups()))
 		end()
 		w.node("a", cluster.NodeMissing)
 		w.run()
 		w.run()
-		w.check(w.stored() == 1 && w.backups()[0].Run == 3, "after failed runs: %+v", w.backups())
+		w.check(len(w.backups()) == 1 && w.backups()[0].Run == 3, "after failed runs: %+v", w.backups())
 	})
 }
 
@@ -130,10 +196,11 @@ func TestBackupFromTheFutureDisplacesNothing(t *testing.T) {
 	s := situation{repository: cluster.Repository{Keep: cluster.Retention{Last: 1}, Indexed: now}, now: now, inventory: inventory{volumes: []cluster.Volume{v}}}
 	for id, age := range map[string]time.Duration{"future": -day, "newest": 0, "old": day} {
 		s.backups = append(s.backups, cluster.Backup{
-			ID: id, State: cluster.CopyReady, Taken: now.Add(-age), Subject: cluster.Subject{Volumes: s.volumes}, Parts: []cluster.Part{{Volume: v.ID}},
+			ID: id, State: cluster.CopyReady, Taken: now.Add(-age), Subject: cluster.Subject{Volumes: s.volumes}, Parts: []cluster.Part{{Role: cluster.PartVolume, Volume: v.ID}},
 		})
 	}
-	if changed := s.retain(); len(changed) != 1 || changed[0].ID != "old" {
+	s.batch, s.census = batchSize, func() census { return census{v.LineageID(): {exists: true}} }
+	if changed := s.retain().expire; len(changed) != 1 || changed[0].ID != "old" {
 		t.Errorf("it deletes %+v", changed)
 	}
 }
@@ -163,7 +230,7 @@ func TestRequestedRunsDisplaceNoScheduledBackup(t *testing.T) {
 			for _, b := range w.backups() {
 				runs = append(runs, b.Run)
 			}
-			w.check(slices.Equal(runs, want) && w.stored() == len(want), "it keeps the runs %v, want %v", runs, want)
+			w.check(slices.Equal(runs, want), "it keeps the runs %v, want %v", runs, want)
 		}
 		w.volume("data", "a")
 		w.create(Settings{Schedule: new("0 3 * * *"), Keep: &cluster.Retention{Last: 2}})
@@ -175,6 +242,7 @@ func TestRequestedRunsDisplaceNoScheduledBackup(t *testing.T) {
 		w.pass(2 * day)
 		expect(9, 10)
 		require.NoError(t, w.Delete(w.t.Context(), red, "offsite", anyVersion))
+		w.check(len(w.deleted()) == 0, "deleted backups outlive their repository")
 		w.create(Settings{})
 		w.check(w.backups()[0].Scheduled, "the manifest does not say that its run was scheduled")
 	})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -31,7 +30,7 @@ const (
 func Run(ctx context.Context, env loop.Env) error {
 	ctx = store.MakingRoom(ctx) // backups must go on while the store's disk is full
 	r := &runner{env: env, calls: loop.NewCalls(env), notes: map[string]*note{}}
-	return loop.Supervise(ctx, env, r.round, state.Repositories, state.Backups, state.Restores, state.Restorations)
+	return loop.Supervise(ctx, env, r.round, state.Repositories, state.Backups, state.DeletedBackups, state.Restores, state.Restorations)
 }
 
 type runner struct {
@@ -73,7 +72,7 @@ func (r *runner) round(ctx context.Context, workers *loop.Workers) (due time.Tim
 			}
 		}
 	}
-	for b := range state.Backups.By(view, state.ByState, string(cluster.CopyDeleting)) {
+	for _, b := range allBy(view, state.ByState, string(cluster.CopyDeleting)) {
 		deleting[b.Repository]++
 	}
 	for restore := range state.Restores.By(view, state.ByState, string(cluster.CopyRunning)) {
@@ -173,7 +172,7 @@ func situationOf(r store.Reader, id string) (s situation, found bool) {
 	}
 	s = situation{
 		repository: repository,
-		backups:    slices.Collect(state.Backups.By(r, state.ByRepository, id)),
+		backups:    allBy(r, state.ByRepository, id),
 		restored:   map[string]bool{},
 		unsettled:  state.Restored(r),
 		now:        time.Now().UTC(),
@@ -184,6 +183,7 @@ func situationOf(r store.Reader, id string) (s situation, found bool) {
 			s.restored[b.ID], s.reading = true, s.reading || restore.State == cluster.CopyRunning
 		}
 	}
+	s.census = sync.OnceValue(func() census { return censusOf(r, repository.Tenant, s.ready()) })
 	return s, true
 }
 
@@ -197,14 +197,13 @@ func take(tx store.Tx, r cluster.Repository, next step) (err error) {
 		}
 	}
 	for _, b := range next.put {
-		if b.State == cluster.CopyDeleting {
-			err = errors.Join(err, checkUnused(tx, b)) // conflicts with a new restore
-		}
-		err = errors.Join(err, state.Backups.Put(tx, b))
+		_, missing := state.Backups.Get(tx, b.ID) // conflicts with a deletion, or a new mark
+		err = errors.Join(err, missing, state.Backups.Put(tx, b))
 	}
 	for _, b := range next.remove {
-		err = errors.Join(err, state.Backups.Remove(tx, b))
+		err = errors.Join(err, tableOf(b).Remove(tx, b))
 	}
+	err = errors.Join(err, Expire(tx, r, next.expire), Erase(tx, next.erase))
 	switch {
 	case next.forget:
 		err = errors.Join(err, state.Repositories.Remove(tx, r))
@@ -224,7 +223,7 @@ func nameOf(s cluster.Subject, at time.Time) string {
 // freeName adds a number to a name that another of the tenant's backups has.
 func freeName(r store.Reader, tenant, wanted string) string {
 	for n, name := 2, wanted; ; n, name = n+1, fmt.Sprintf("%.56s-%d", wanted, n) {
-		if len(slices.Collect(state.Backups.By(r, state.ByName, tenant+"/"+name))) == 0 {
+		if len(allBy(r, state.ByName, tenant+"/"+name)) == 0 {
 			return name
 		}
 	}

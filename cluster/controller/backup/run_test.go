@@ -257,17 +257,17 @@ func TestWeeklyMaintenanceFindsDamage(t *testing.T) {
 		w.volume("data", "a")
 		w.create(Settings{Schedule: new("@daily"), Keep: &cluster.Retention{Last: 2}})
 		w.pass(Week + time.Hour)
-		w.check(w.tasks(verifies(5)) == 1 && w.tasks(prunes) == 1 && w.stored() == 2, "%d prunes, %d stored", w.tasks(prunes), w.stored())
+		w.check(w.tasks(verifies(5)) == 1 && w.tasks(prunes) == 1 && len(w.backups()) == 2, "%d prunes, %d stored", w.tasks(prunes), w.stored())
 		damage("pack 1234 is missing")
 		w.pass(Week)
 		w.check(len(w.events("RepositoryDamaged")) == 1 && w.Health().Damaged == 1, "the damage is silent")
 		damage("") // the next sample misses it
 		w.pass(Week)
-		w.check(w.repository().Damage != "" && w.tasks(prunes) == 1 && w.stored() == 9, "a damaged repository lost data: %d stored", w.stored())
+		w.check(w.repository().Damage != "" && w.tasks(prunes) == 1 && len(w.backups()) == 9, "a damaged repository lost data: %d stored", w.stored())
 		require.NoError(w.t, w.use(Verify))
 		w.pass(day)
 		r := w.repository()
-		w.check(w.tasks(verifies(100)) == 1 && r.Damage == "" && !r.Verifying && w.stored() == 2 && r.Progress.Step == "", "after a repair: %+v", r)
+		w.check(w.tasks(verifies(100)) == 1 && r.Damage == "" && !r.Verifying && len(w.backups()) == 2 && r.Progress.Step == "", "after a repair: %+v", r)
 	})
 }
 
@@ -284,6 +284,10 @@ func TestFailingMaintenanceDoesNotStopBackups(t *testing.T) {
 		for range 4 {
 			w.check(w.run().Result == cluster.BackupSucceeded, "run %+v", w.repository().Run)
 		}
+		for _, b := range w.deleted() {
+			require.NoError(w.t, w.apply(Purge, b))
+		}
+		w.pass(time.Minute)
 		require.NoError(w.t, w.use(Verify))
 		w.pass(time.Minute)
 		r := w.repository()
@@ -326,6 +330,6 @@ func TestUnsettledStoreIsLeftAlone(t *testing.T) {
 		w.check(w.tasks(all) == before && w.stored() == 1, "%d tasks ran", w.tasks(all)-before)
 		w.write(func(tx store.Tx) error { _, err := state.Settle(tx); return err })
 		w.pass(time.Hour)
-		w.check(w.repository().Run.Number == 3 && w.stored() == 1, "after settling: %+v", w.repository().Run)
+		w.check(w.repository().Run.Number == 3 && len(w.backups()) == 1, "after settling: %+v", w.repository().Run)
 	})
 }

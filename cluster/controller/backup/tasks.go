@@ -202,6 +202,9 @@ func (r *runner) maintain(ctx context.Context, id string) error {
 		if repository.Progress = (cluster.CopyProgress{}); cancelled {
 			return cluster.Event{}
 		}
+		if due == prune && failure == nil && result.Damage == "" && !repository.Pruned.Equal(s.repository.Pruned) {
+			return cluster.Event{} // more was purged meanwhile, so it stays due
+		}
 		return recordChore(repository, due, result.Damage, failure, time.Now().UTC())
 	})
 }
@@ -280,7 +283,7 @@ func (r *runner) forget(ctx context.Context, repository cluster.Repository) erro
 	}
 	var rows []cluster.Backup
 	var request task.Maintain
-	for b := range state.Backups.By(r.env.Store.Latest(), state.ByRepository, repository.ID) {
+	for _, b := range allBy(r.env.Store.Latest(), state.ByRepository, repository.ID) {
 		if b.State == cluster.CopyDeleting && len(rows) < maxForget {
 			rows, request.Forget = append(rows, b), append(request.Forget, OriginOf(b))
 		}

@@ -286,7 +286,7 @@ func (w *world) deleteBackup(id string) error {
 		if err != nil {
 			return err
 		}
-		return Delete(tx, &b)
+		return Delete(tx, &b, Removal{})
 	})
 }
 

@@ -95,7 +95,7 @@ func Choose(ctx context.Context, repository Restic, prefix string) (restic.Snaps
 	var names []string
 	var chosen []restic.Snapshot
 	for _, s := range slices.Backward(listing.Snapshots) {
-		names = append(names, fmt.Sprintf("%.8s of %s", s.ID, s.Time.UTC().Format(time.DateTime)))
+		names = append(names, titleOf(s))
 		if strings.HasPrefix(s.ID, prefix) {
 			chosen = append(chosen, s)
 		}
@@ -112,6 +112,10 @@ func Choose(ctx context.Context, repository Restic, prefix string) (restic.Snaps
 		return chosen[0], nil
 	}
 	return restic.Snapshot{}, err
+}
+
+func titleOf(archive restic.Snapshot) string {
+	return fmt.Sprintf("%.8s of %s", archive.ID, archive.Time.UTC().Format(time.DateTime))
 }
 
 // Read returns a file of an archive.

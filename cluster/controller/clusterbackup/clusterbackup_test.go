@@ -53,7 +53,7 @@ func TestFailedTenantMakesTheRunPartial(t *testing.T) {
 			w.Errorf("the run is %+v", run)
 		}
 		archives := w.archives()
-		if len(archives) != 1 || !archives[0].Taken.After(first.Taken) || archives[0].Tenants[0].Backups[0].ID != first.Tenants[0].Backups[0].ID {
+		if len(archives) != 2 || !archives[1].Taken.After(first.Taken) || archives[1].Tenants[0].Backups[0].ID != first.Tenants[0].Backups[0].ID {
 			w.Errorf("the archives are %+v, want a new one with the earlier backup", archives)
 		}
 	})
@@ -70,7 +70,7 @@ func TestMissingRepositoryIsNotCreatedAgain(t *testing.T) {
 	})
 }
 
-// Despite failures, deletions and leader changes, the backups that a kept archive needs are kept,
+// Despite failures, deletions and leader changes, the backups that a stored archive needs are kept,
 // and all others are deleted.
 func TestRetentionKeepsWhatArchivesNeed(t *testing.T) {
 	require.Slow(t)
@@ -108,12 +108,70 @@ func TestRetentionKeepsWhatArchivesNeed(t *testing.T) {
 						}
 					}
 				}
-				if len(stored) != len(needed) || len(archives) > 3 || len(archives) < min(day+1, 2) {
+				if kept := len(archives) - len(w.after(0).Expired); len(stored) != len(needed) || kept > 3 || kept < min(day+1, 2) || len(archives) > 11 {
 					w.Fatalf("seed %d, day %d: %d archives need %d backups, and %d are stored", seed, day, len(archives), len(needed), len(stored))
 				}
 			}
 		})
 	}
+}
+
+func (w *world) expectCounts(archives, expired, listed, deleted int) {
+	w.Helper()
+	r := w.after(time.Minute)
+	got := [5]int{len(w.archives()), len(r.Expired), state.Backups.Len(w.Store.Latest()), state.DeletedBackups.Len(w.Store.Latest()), len(w.storedBackups())}
+	if want := [5]int{archives, expired, listed, deleted, listed + deleted}; got != want || r.Reason != "" {
+		w.Fatalf("stored and expired archives, and listed, deleted and stored backups: got %v, want %v; %s", got, want, r.Reason)
+	}
+}
+
+func (w *world) set(settings backup.Settings) {
+	w.Helper()
+	_, err := w.Update(w.Context(), w.after(0), settings, false)
+	require.NoError(w, err)
+}
+
+func TestExpiredArchiveStaysForAWeek(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(nil)
+		w.set(backup.Settings{Schedule: new("")})
+		w.volume(w.tenant("blue"))
+		for range 4 {
+			w.backUp()
+		}
+		w.expectCounts(4, 1, 3, 1)
+		w.after(backup.Week - 2*time.Hour)
+		w.backUp()
+		w.expectCounts(5, 2, 3, 2)
+		w.after(2 * time.Hour)
+		w.backUp()
+		w.expectCounts(5, 2, 3, 2)
+
+		// A wider policy keeps them again, with the backups that they need.
+		w.set(backup.Settings{Keep: &cluster.Retention{Last: 9}})
+		w.after(2 * backup.Week)
+		w.backUp()
+		w.expectCounts(6, 0, 4, 2)
+		w.set(backup.Settings{Keep: &cluster.Retention{Last: 1}, Purge: true})
+		w.expectCounts(1, 0, 1, 0)
+		w.backUp()
+		w.expectCounts(2, 1, 1, 1)
+	})
+}
+
+func TestLastBackupOfLostDataOutlivesItsArchives(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(&cluster.Retention{Last: 1})
+		v := w.volume(w.tenant("blue"))
+		w.backUp()
+		v.State = cluster.VolumeLost
+		w.update(func(tx store.Tx) error { return state.Volumes.Put(tx, v) })
+		w.backUp()
+		w.update(func(tx store.Tx) error { return state.Volumes.Remove(tx, v) })
+		w.backUp()
+		w.set(backup.Settings{Purge: true})
+		w.expectCounts(1, 0, 1, 0)
+	})
 }
 
 func TestDamagedArchiveDeletesNoBackup(t *testing.T) {

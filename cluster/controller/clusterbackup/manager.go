@@ -64,6 +64,7 @@ type Manager struct {
 	Files Files
 
 	staging sync.Mutex // one archive is saved at a time
+	needs   sync.Map   // by repository, the last result of job.needsOf
 }
 
 // Prove returns an HMAC of a request, which proves that the sender can read the CA key. Choosing
@@ -188,12 +189,25 @@ func (m *Manager) Update(ctx context.Context, r cluster.Repository, settings bac
 			backup.TakeOver(&r)
 			what, err = backup.Event(r, cluster.Info, "RepositoryTakenOver", "was taken over."), cmp.Or(backup.CheckSettled(tx), backup.ClaimAddress(tx, r))
 		}
+		if settings.Purge {
+			r.Purging, err = true, cmp.Or(err, checkPurge(tx, r))
+		} else if settings.Keep != nil || settings.TimeZone != nil {
+			r.Purging = false // it was requested for the previous policy
+		}
 		return cmp.Or(err, settings.ApplyTo(&r, time.Now().UTC()), state.Repositories.Update(tx, r), state.PutEvent(tx, what))
 	})
 	if err != nil {
 		return r, err
 	}
 	return r, m.alignAll(ctx, m.Store, r.ID)
+}
+
+// checkPurge also refuses during a run, whose archive would displace one that is kept now.
+func checkPurge(view store.Reader, r cluster.Repository) error {
+	if r.Run.Unfinished() {
+		return state.Conflictf("run %d of repository %s is unfinished; repeat --purge when it has ended", r.Run.Number, r.Name)
+	}
+	return backup.CheckPurge(view, r)
 }
 
 // HasSecrets reports whether a change needs the proof of [Prove].

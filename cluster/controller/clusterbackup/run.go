@@ -35,7 +35,7 @@ func (m *Manager) Run(ctx context.Context, env loop.Env) error {
 			case r.State == cluster.CopyDeleting:
 				workers.Keep(r.ID+"/remove", func(ctx context.Context) error { return remove(ctx, env.Store, r.ID) })
 			case state.Restored(view):
-			case r.Run.Unfinished(), r.Verifying, !scheduled.IsZero(), r.Progress != cluster.CopyProgress{}:
+			case r.Run.Unfinished(), r.Verifying, r.Purging, !scheduled.IsZero(), r.Progress != cluster.CopyProgress{}:
 				workers.Keep(r.ID, j.work)
 			case !next.IsZero():
 				due = slices.MinFunc([]time.Time{cmp.Or(due, next), next, now.Add(longestRest)}, time.Time.Compare)
@@ -67,7 +67,7 @@ func (j *job) note(ctx context.Context, progress cluster.CopyProgress) error {
 	return j.change(ctx, func(r *cluster.Repository) (none cluster.Event) { r.Progress = progress; return none })
 }
 
-// work performs the repository's next run or verification.
+// work performs the repository's next purge, run or verification.
 func (j *job) work(ctx context.Context) error {
 	err := update(ctx, j.env.Store, func(tx store.Tx) (err error) {
 		if j.r, err = state.Repositories.Get(tx, j.r.ID); err != nil {
@@ -82,6 +82,8 @@ func (j *job) work(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
+	case j.r.Purging:
+		return j.purge(ctx)
 	case j.r.Run.Unfinished():
 		return j.run(ctx)
 	case j.r.Verifying:
@@ -128,7 +130,7 @@ func (j *job) run(ctx context.Context) error {
 	if err != nil || failure != nil {
 		return err
 	}
-	return j.maintain(ctx, repository)
+	return j.maintain(ctx, repository, false)
 }
 
 // claim opens the repository, unless another cluster has taken it over.

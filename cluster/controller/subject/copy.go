@@ -93,6 +93,9 @@ func Find(r store.Reader, tenant, ref string) (Copy, error) {
 	case noBackup == nil:
 		return FromBackup(b), nil
 	}
+	if b, err := state.DeletedBackups.Find(r, tenant, strings.TrimPrefix(ref, "backup/")); err == nil && b.State == cluster.CopyDeleted {
+		return Copy{}, fmt.Errorf("%w: backup %s was deleted or has expired; `ciao undelete backup %[2]s` brings it back", cluster.ErrNotFound, b.Name)
+	}
 	return Copy{}, cluster.About("snapshot", ref, fmt.Errorf("snapshot or backup %q: %w", ref, cluster.ErrNotFound))
 }
 

@@ -11,14 +11,21 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/backup/backuptest"
 )
 
-// FillData adds to [Cluster.Fill] a snapshot and a backup of db, and the volume uploads, which was
-// restored from the snapshot and then deleted.
+// FillData adds to [Cluster.Fill] a snapshot, a backup and a deleted backup of db, and the volume
+// uploads, which was restored from the snapshot and then deleted.
 func (c *Cluster) FillData() *Cluster {
 	c.t.Helper()
 	for _, tenant := range []string{apiservertest.Blue, apiservertest.Green} {
 		as := c.Client(c.Tenant(tenant))
 		c.copyAndDelete(as, api.CreateSnapshot{Name: "before-upgrade", Instance: "db"}, "uploads")
-		c.must(c.backUp(as, c.addRepository(as, "offsite", "s3:https://s3.example.com/"+tenant[len(tenant)-8:])))
+		r := c.addRepository(as, "offsite", "s3:https://s3.example.com/"+tenant[len(tenant)-8:])
+		c.must(c.backUp(as, r))
+		first, err := as.Backups(c.t.Context())
+		c.must(nil, err)
+		for _, b := range first {
+			c.must(nil, as.DeleteBackup(c.t.Context(), b.ID))
+		}
+		c.must(c.backUp(as, r))
 	}
 	return c
 }
