@@ -31,16 +31,22 @@ func TestHardLinksCountOnce(t *testing.T) {
 	if part.Bytes != names*size || part.UniqueBytes != size || len(result.Warnings) > 0 {
 		t.Fatalf("backed up %+v", result)
 	}
+	understated, released := part, n
+	understated.UniqueBytes = 1
+	released.repository.Address, released.repository.ReadOnly = t.TempDir(), true
+	require.NoError(t, os.CopyFS(released.repository.Address, os.DirFS("testdata/repository-1-links")))
 	for name, test := range map[string]struct {
-		unique int64
-		want   error
+		from task.Repository
+		part cluster.Part
+		want error
 	}{
-		"as written":     {size, nil},
-		"of release 0.4": {0, nil},
-		"understated":    {1, restic.ErrDamaged},
+		"as written":     {n.repository, part, nil},
+		"of release 0.4": {released.repository, released.maintain(task.Maintain{List: true}).Manifests[0].Parts[0], nil},
+		"understated":    {n.repository, understated, restic.ErrDamaged},
 	} {
-		part.Volume, part.SizeMiB, part.UniqueBytes = uuid.NewString(), 1, test.unique
-		_, err := n.run(task.Request{Restore: &task.Restore{ID: uuid.NewString(), Repository: &n.repository, Parts: []cluster.Part{part}}})
+		part := test.part
+		part.Volume, part.SizeMiB = uuid.NewString(), 1
+		_, err := n.run(task.Request{Restore: &task.Restore{ID: uuid.NewString(), Repository: &test.from, Parts: []cluster.Part{part}}})
 		place, missing := n.worker.config.Volumes.Find(t.Context(), part.Volume)
 		if !errors.Is(err, test.want) || (err == nil) != (missing == nil) {
 			t.Fatalf("%s: got %v, and of the volume %v", name, err, missing)
