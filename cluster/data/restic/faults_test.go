@@ -1,6 +1,7 @@
 package restic_test
 
 import (
+	"archive/tar"
 	"bytes"
 	"cmp"
 	"context"
@@ -97,7 +98,7 @@ func (s sample) behind(t *testing.T, server *restictest.Server, runner *restic.R
 }
 
 // operations has each method, and the kinds of its requests. Those that open and lock a repository
-// are not repeated for all. run reports whether the method has done its work.
+// are not repeated for all. run reports whether the method has done its work in spite of a fault.
 var operations = map[string]struct {
 	requests string
 	run      func(*testing.T, *restic.Repository, sample) (done bool, err error)
@@ -136,6 +137,9 @@ var operations = map[string]struct {
 	"dump": {"LIST snapshots,GET content", func(t *testing.T, r *restic.Repository, s sample) (bool, error) {
 		return false, r.Dump(t.Context(), s.disk.ID[:8], "disk.raw", s.disk.Bytes, io.Discard)
 	}},
+	"list files":       {"GET snapshots,GET data", copyOut("/", func(*tar.Header) {})},
+	"copy a file":      {"GET content", copyOut("/file", nil)},
+	"copy a directory": {"GET content", copyOut("/", nil)},
 	"forget": {"LIST snapshots,GET snapshots,DELETE snapshots", func(t *testing.T, r *restic.Repository, s sample) (bool, error) {
 		err := r.Forget(t.Context(), []string{s.disk.ID})
 		return len(s.find("snapshots/*")) == 1, err
@@ -160,18 +164,35 @@ var operations = map[string]struct {
 	}},
 }
 
+// copyOut finds a path. Without a function for its entries, it also reads all below it.
+func copyOut(name string, entry func(*tar.Header)) func(*testing.T, *restic.Repository, sample) (bool, error) {
+	return func(t *testing.T, r *restic.Repository, s sample) (bool, error) {
+		files := restic.Files{Repository: r, ID: s.files.ID, Root: "/files", Scratch: t.TempDir()}
+		found, err := files.Find(t.Context(), name, entry)
+		if err != nil || found == nil || entry != nil {
+			return false, err
+		}
+		return false, files.Walk(t.Context(), *found, func(_ tar.Header, content io.Reader) (err error) {
+			if content != nil {
+				_, err = io.Copy(io.Discard, content)
+			}
+			return err
+		})
+	}
+}
+
 // faults are the ways in which a server fails.
 var faults = map[string]struct {
 	handle http.HandlerFunc
 	only   []string // parts of "OPERATION/REQUEST"; nil is all
-	// hurryAt is the request from which the watchdog's clock runs fast. With zero, restic has the
-	// time to give up, and to draw its own conclusions.
-	hurryAt int64
-	says    string
+	// speed is that of the watchdog's clock from the first fault on. At the default of 1, restic has
+	// the time to give up, and to draw its own conclusions.
+	speed int
+	says  string
 }{
 	"refuses":            {handle: refuse(403, "AccessDenied", "The user is not authorized to perform kms:Decrypt")},
-	"throttles":          {handle: refuse(429, "TooManyRequests", "Too Many Requests"), hurryAt: 7},
-	"stalls":             {handle: func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, hurryAt: 1},
+	"throttles":          {handle: refuse(429, "TooManyRequests", "Too Many Requests"), speed: 6},
+	"stalls":             {handle: func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, speed: 100},
 	"throttles for long": {handle: refuse(429, "TooManyRequests", "Too Many Requests"), only: []string{"check/GET content"}, says: "Too Many Requests"},
 	"caps":               {handle: refuse(403, "AccessDenied", "Download bandwidth cap exceeded"), only: []string{"GET content"}, says: "Download bandwidth cap exceeded"},
 	"rations":            {handle: refuse(403, "AccessDenied", "Egress quota exceeded"), only: []string{"restore/GET content"}, says: "Egress quota exceeded"},
@@ -213,13 +234,11 @@ func TestS3FaultIsNeitherSuccessNorDamage(t *testing.T) {
 				s := original.copyTo(t, server)
 				tests[name+"/"+how] = func(t *testing.T) {
 					config := restictest.Config(t)
-					config.TimeScale = 1
 					runner := restic.New(config)
-					hurry, hits := runner.Hurry(100), new(atomic.Int64)
+					hurry, hits := runner.Hurry(max(fault.speed, 1)*int(config.TimeScale)), new(atomic.Int64)
 					done, err := operation.run(t, s.behind(t, server, runner, request, func(w http.ResponseWriter, r *http.Request) {
-						if hits.Add(1) == fault.hurryAt {
-							hurry()
-						}
+						hits.Add(1)
+						hurry()
 						fault.handle(w, r)
 					}), s)
 					switch t.Log(err); {

@@ -242,6 +242,7 @@ func (t *targetErrors) take(line []byte) bool {
 		t.device = true
 	case !inTarget:
 		return false
+	case is(unix.ENOENT): // restic sets the metadata of a file even if it could not download it
 	case strings.HasPrefix(call, "xattr.") && !strings.Contains(rest, " system.posix_acl_"): // without its ACL, a file's mode may grant more
 		if t.attributes++; call != "xattr.LRemove" { // SELinux forbids removing the label of a new file
 			t.unset.add(rest)
