@@ -97,6 +97,7 @@ func TestDamageKeepsDeletedBackups(t *testing.T) {
 }
 
 func TestDeletedBackupsAreBounded(t *testing.T) {
+	require.Push(t)
 	inWorld(t, func(w *world) {
 		w.volume("data", "a")
 		w.create(Settings{Schedule: new("* * * * *"), Keep: &cluster.Retention{Last: 1}})

@@ -93,7 +93,7 @@ func (r *runner) yield(ctx context.Context, id string, manifests []task.Manifest
 func (r *runner) dropUnlisted(ctx context.Context, id string, known map[string]cluster.Backup, listed map[string]bool) (vanished []string, err error) {
 	repository, _ := state.Repositories.Get(r.env.Store.Latest(), id)
 	for origin, b := range known {
-		if listed[origin] && !repository.ReadOnly {
+		if listed[origin] && (!repository.ReadOnly || b.State != cluster.CopyDeleting) {
 			continue
 		}
 		_, err := r.env.Store.Update(ctx, func(tx store.Tx) (err error) {

@@ -78,10 +78,10 @@ func TestSecretsAreSealedAndTested(t *testing.T) {
 
 func TestAttachAndTakeOver(t *testing.T) {
 	inWorld(t, func(first *world) {
-		keep := Settings{Schedule: new("@hourly"), Keep: &cluster.Retention{Last: 3}}
+		keep := Settings{Schedule: new("0 */6 * * *"), Keep: &cluster.Retention{Last: 3}}
 		first.volume("data", "a", in(first.instance("db", "a", ownData)))
 		first.create(keep)
-		first.pass(5 * time.Hour)
+		first.pass(30 * time.Hour)
 
 		second := newWorld(first.t, first.storage)
 		second.volume("own", "a")
@@ -92,7 +92,7 @@ func TestAttachAndTakeOver(t *testing.T) {
 		second.refused(second.deleteBackup(second.backups()[0].ID), cluster.ErrConflict, "--take-over")
 		second.pass(Week + 30*time.Minute)
 		second.check(second.tasks(func(r task.Request) bool { return r.Backup != nil }) == 0 && second.Health().Overdue == 1, "it wrote, or is silent about not doing so")
-		second.check(len(second.backups()) == first.stored() && time.Since(second.backups()[0].Taken) < Week+4*time.Hour, "its list is not current")
+		second.check(len(second.backups()) == first.stored() && time.Since(second.backups()[0].Taken) < Week+day, "its list is not current")
 
 		// Once the second cluster has written a backup, the first deletes nothing more.
 		_, err := second.Update(first.t.Context(), red, "offsite", Settings{Keep: &cluster.Retention{}}, true, anyVersion)
