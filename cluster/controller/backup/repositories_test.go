@@ -195,6 +195,12 @@ func TestManifestsAreValidated(t *testing.T) {
 	none := func(string) bool { return false }
 	b, err := backupIn(sampleManifest(), red, none)
 	require.NoError(t, err)
+	// Lineages survive, so that a reattached repository still matches. They refer to no row.
+	original := sampleManifest().Subject
+	if b.Subject.LineageOf(b.Parts[0]) != original.Volumes[0].ID || b.Subject.Instance.Lineages.Base != original.Instance.ID {
+		t.Errorf("it has other lineages: %+v", b.Subject)
+	}
+	b.Subject.Volumes[0].Lineage, b.Subject.Instance.Lineages.Base = "", ""
 	if text, _ := json.Marshal(b); bytes.Contains(text, []byte(blue)) || bytes.Contains(text, []byte("aaaaaaaa-")) || bytes.Contains(text, []byte(`"node"`)) {
 		t.Errorf("it keeps what belongs to another tenant or cluster: %s", text)
 	}
