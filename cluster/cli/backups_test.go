@@ -180,7 +180,8 @@ func TestMistakesWithBackups(t *testing.T) {
 	a.Repositories.With(shopBucket, func(r *backuptest.Repository) { r.Warnings = []string{"it has holes"} })
 	includes(t, ciao(t, "backup", "--volume", "data", "--wait").err, "it has holes")
 	name := strings.TrimSpace(works(t, "list", "backups", "-f", "{{.name}}"))
-	refuses(t, 2, []string{"rollback", "instance", "db", "--to", name}, "create volume --from")
+	works(t, "create", "volume", "other", "--size", "1MiB")
+	refuses(t, 2, []string{"rollback", "volume", "other", "--to", name}, "create volume --from")
 	works(t, "update", "volume", "data", "--backup=false")
 	refuses(t, 4, strings.Fields("backup --instance db"), "volume data is left out")
 }

@@ -186,7 +186,7 @@ volumes: {data: {}}`)
 	})
 	says(t, 4, "compose up", `nothing was changed.*volume shop-data is on node \S{1,35}, which does not answer.*evacuate --lost --restore`)
 	edit(func(tx store.Tx, v cluster.Volume) error { return state.LoseVolume(tx, v, "gone") })
-	says(t, 4, "compose up", "nothing was changed.*volume shop-data is lost.*`ciao rollback volume shop-data --to latest`.*`ciao delete volume shop-data` and `ciao compose up`")
+	says(t, 4, "compose up", "nothing was changed.*volume shop-data is lost.*it has no usable backup.*`ciao delete volume shop-data` and `ciao compose up`")
 	says(t, 0, "compose up web")
 }
 

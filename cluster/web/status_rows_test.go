@@ -125,11 +125,11 @@ func TestOverviewShowsBadStates(t *testing.T) {
 		{instance(cluster.Instance{State: cluster.Active, Spec: cluster.WorkloadSpec{Options: cluster.Options{Health: &cluster.Health{Port: 80}}}}),
 			symptom{cluster.CauseUnready, "app has not become ready", "/instances/app/log", "logs app"}},
 		{instance(cluster.Instance{State: cluster.Stopped, Desired: cluster.WantStopped, Cause: cluster.CauseLocalData}),
-			symptom{cluster.CauseLost, "app has lost data", "/instances/app/data", "list backups"}},
+			symptom{cluster.CauseLost, "app has lost data", "/instances/app/data", "show instance app"}},
 		{func(r rows) error {
 			id := uuid.NewString()
 			return errors.Join(r.instance(cluster.Instance{ID: id, State: cluster.Failed}), r.volume(cluster.Volume{State: cluster.VolumeLost, Instance: id}))
-		}, symptom{cluster.CauseLost, "app has lost data", "/instances/app/data", "list backups"}},
+		}, symptom{cluster.CauseLost, "app has lost data", "/volumes/data", "show volume data"}},
 
 		{func(r rows) error {
 			return r.service(cluster.Service{Obstacle: cluster.Obstacle{Reason: "cannot create app-2: over quota"}}, cluster.Instance{State: cluster.Active})

@@ -117,8 +117,17 @@ func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Del
 	return command
 }
 
-// restoring returns the reason why an instance must wait for a restore; empty if it may start.
+// restoring returns the reason why an instance must wait for its data; empty if it may start.
 func restoring(view store.Reader, i cluster.Instance) string {
+	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
+		switch {
+		case v.Restoring != "":
+		case v.State == cluster.VolumeLost:
+			return "waits until its lost volume " + state.VolumeName(v) + " is restored or detached"
+		case v.Stays() && v.Node != i.Node && i.LeftData != nil && i.LeftData.Node == v.Node:
+			return "its volume " + state.VolumeName(v) + " has returned with a lost node; `ciao undelete instance " + i.Name + " --replace` brings back the rest of that node's data"
+		}
+	}
 	restore, waits := state.RestoreOf(view, i)
 	if !waits {
 		return ""

@@ -82,6 +82,7 @@ func (l *loss) abandon(ctx context.Context) error {
 	// volumes that were attached meanwhile.
 	phases := []phase{
 		{snapshots, (*step).loseSnapshot, l.inBatches},
+		{l.interrupted, (*step).interruptRestore, l.singly},
 		{volumes, (*step).loseVolume, l.inBatches},
 		{instances, (*step).freeInstance, l.inBatches},
 		{volumes, (*step).loseVolume, l.inBatches},
@@ -89,11 +90,11 @@ func (l *loss) abandon(ctx context.Context) error {
 	if l.restore {
 		phases = []phase{
 			phases[0],
-			{l.interrupted, (*step).interruptRestore, l.singly},
 			phases[1],
+			phases[2],
 			{l.stranded, (*step).restoreStranded, l.singly},
 			{instances, (*step).freeInstance, l.singly},
-			phases[3],
+			phases[4],
 			{lostVolumes, (*step).restoreVolume, l.singly},
 		}
 	}
@@ -218,7 +219,7 @@ func (s *step) loseVolume(id string) error {
 	switch {
 	case state.Reproducible(s.tx, v):
 		v.Node, v.Made = "", false
-	case s.restore && s.resumes(v.Restoring) && v.State != cluster.VolumeLost:
+	case s.restore && s.continues(v.Restoring) && v.State != cluster.VolumeLost:
 		v.Node = ""
 	case s.restore && s.recreatable(v):
 		v.State, v.Reason, v.Node, v.Made, v.Revision = cluster.VolumeAttached, "", "", false, 0

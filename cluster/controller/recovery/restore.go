@@ -105,7 +105,7 @@ func (s *step) failWithoutVolume(id string) error {
 // that data, if the instance is known to have had any. Without a backup the instance is stopped, so
 // that only a user can start it empty.
 func (s *step) restoreOwn(i cluster.Instance, data string) error {
-	if i.Desired == cluster.WantDeleted || i.Retired || i.Job != "" || s.resumes(i.Restoring) {
+	if i.Desired == cluster.WantDeleted || i.Retired || i.Job != "" || s.continues(i.Restoring) {
 		return nil
 	}
 	target := subject.InstanceTarget(s.tx, i)
@@ -198,6 +198,11 @@ func (s *step) resumes(id string) bool {
 	return err == nil && r.Source.Backup != "" && !r.Intact
 }
 
+// continues reports whether interruptRestore has let a restore go on elsewhere.
+func (s *step) continues(id string) bool {
+	return s.resumes(id) && state.Restores.Peek(s.tx, id).State != cluster.CopyFailed
+}
+
 // interrupted lists the unfinished restores whose source or targets are on the node.
 func (l *loss) interrupted(r store.Reader) (ids []string) {
 	for restore := range state.Restores.All(r) {
@@ -216,12 +221,15 @@ func (l *loss) interrupted(r store.Reader) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// interruptRestore lets a restore continue elsewhere, or fails it so that its targets keep waiting.
+// interruptRestore ends a rollback whose targets are all lost. It lets any other restore continue
+// elsewhere, or fails it so that its targets keep waiting.
 func (s *step) interruptRestore(id string) error {
 	r, err := state.Restores.Get(s.tx, id)
 	switch {
-	case err != nil || !r.Finished.IsZero():
+	case err != nil, !r.Finished.IsZero(), !s.restore && !r.Intact:
 		return nil
+	case r.Intact && s.refusal == nil && !slices.ContainsFunc(r.Parts, func(p cluster.Part) bool { return p.Storage == cluster.StorageCeph }):
+		return s.cancelRollback(r)
 	case s.resumes(id):
 		r.State, r.Node, r.Reason, r.Progress = cluster.CopyPending, "", "", cluster.CopyProgress{}
 		b, _ := state.Backups.Get(s.tx, r.Source.Backup)
@@ -230,4 +238,31 @@ func (s *step) interruptRestore(id string) error {
 		r.State, r.Intact, r.Reason = cluster.CopyFailed, false, "node "+s.name+" was lost"
 	}
 	return state.Restores.Put(s.tx, r)
+}
+
+// cancelRollback releases the targets of a rollback, which are then recovered like any lost data.
+func (s *step) cancelRollback(r cluster.Restore) (err error) {
+	for _, p := range r.Parts {
+		if v, gone := state.Volumes.Get(s.tx, p.Volume); gone == nil && v.Restoring == r.ID {
+			v.Restoring = ""
+			err = errors.Join(err, state.Volumes.Put(s.tx, v))
+		}
+	}
+	for _, id := range append(slices.Clip(r.Resume), r.Instance) {
+		i, gone := state.Instances.Get(s.tx, id)
+		if gone != nil {
+			continue
+		}
+		if i.Restoring == r.ID {
+			i.Restoring = ""
+		}
+		if slices.Contains(r.Resume, id) && i.Desired == cluster.WantStopped && !i.Retired && !i.Member.Kept {
+			if i.Desired = cluster.WantActive; state.Ended(i.State) {
+				state.Restart(&i, s.now)
+			}
+		}
+		err = errors.Join(err, state.Instances.Put(s.tx, i))
+	}
+	r.State, r.Reason, r.Progress, r.Resume, r.Finished = cluster.CopyFailed, "node "+s.name+" was lost", cluster.CopyProgress{}, nil, s.now
+	return errors.Join(err, state.Restores.Put(s.tx, r))
 }

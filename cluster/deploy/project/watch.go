@@ -188,6 +188,10 @@ func (g *serviceGoal) revive(ctx context.Context, now *Project, s api.Service) (
 		switch i := now.Instances[s.Name][at]; {
 		case i.Desired == cluster.WantDeleted, i.Desired == cluster.WantActive && (i.State == cluster.Active || completed(i)):
 		case i.State == cluster.Stopped && i.Cause == cluster.CauseLocalData: // its user must choose between a restore and an empty start
+			// The reason is from the time of the loss, and the advice is current.
+			if c := i.Attention; c != nil && !strings.Contains(i.Reason, "`"+c.Next.Command+"`") {
+				i.Reason = fmt.Sprintf("its data was lost with its node. %s (`%s`); `ciao start instance %s` starts it empty", c.Next.Advice, c.Next.Command, i.Name)
+			}
 			return fmt.Errorf("start %s: %w", composeName(s), conflict("instance %s is stopped: %s", i.Name, i.Reason))
 		case i.Desired == cluster.WantActive && g.replaces: // the update deletes it
 		case i.Desired == cluster.WantActive && crashing(i): // cuts its restart backoff short
