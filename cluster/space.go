@@ -12,7 +12,7 @@ const (
 // Space is a node's last measurement of its tenants' data.
 type Space struct {
 	Volumes map[string]DataUse `json:"volumes,omitempty"` // by id
-	// Instances has the data outside volumes, by id: VOLUME directories, layers, logs and root disks.
+	// Instances has the data outside volumes, by id: VOLUME directories, layers, logs and disks.
 	Instances map[string]DataUse `json:"instances,omitempty"`
 	// StagingMiB is the room for a backup's staging copy. It is nil if room is no concern.
 	StagingMiB *int64 `json:"staging_mib,omitempty"`

@@ -14,7 +14,7 @@ var subjects = []struct{ title, folder, patterns string }{
 	{"Clients", "cluster", "cli/… client/… compose/… deploy/… imageupload nouns"},
 	{"Web UI", "cluster", "web/…"},
 	{"API", "cluster", "access api apiserver/… filecopy stream"},
-	{"Controller: core", "cluster/controller", ". command loop reconciler state"},
+	{"Controller: core", "cluster/controller", ". command leader loop reconciler state"},
 	{"Controller: applications", "cluster/controller", "job plan resize secret service"},
 	{"Controller: network and ingress", "cluster/controller", "acme balance route/… securitygroup"},
 	{"Controller: copies of data", "cluster/controller", "backup clusterbackup deletion restore snapshot subject"},

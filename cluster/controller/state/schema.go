@@ -118,7 +118,7 @@ var migrations = []store.Migration{
 	{Number: 14, Name: "moves", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds fields of certificates. An older controller would also accept a revoked admin.pem.
 	{Number: 15, Name: "issuers", Apply: func(context.Context, *store.RawTables) error { return nil }},
-	// It adds the table of deleted backups, and lineages. Existing rows derive theirs from their ids.
+	// It adds the table of deleted backups, and lineages. Older rows derive theirs from their ids.
 	{Number: 16, Name: "lineages", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 

@@ -34,7 +34,7 @@ type Files struct {
 	Repository *Repository
 	ID         string
 	Root       string // the directory's absolute path in the snapshot
-	// Scratch is a private directory for small files, which the caller removes. Without one, reading
+	// Scratch is a private directory for small files, which the caller removes. Without it, reading
 	// such a file takes about twice as long.
 	Scratch string
 

@@ -182,7 +182,7 @@ func (r *Repository) extract(ctx context.Context, c command) (warning string, er
 	}
 	first, err := pass()
 	if err == nil && first.attributes > 0 && minor >= 18 {
-		// restic skips a file's remaining attributes after an error. This pass downloads no content.
+		// restic skips a file's remaining attributes after an error. This pass downloads no data.
 		c.args = append(c.args, "--overwrite=if-changed", "--include-xattr=user.*", "--include-xattr=system.*", "--include-xattr=security.capability")
 		_, err = pass()
 	}

@@ -41,7 +41,7 @@ func (f *finding) compare(previous *finding) {
 		if previous == nil || !previous.short() {
 			continue
 		}
-		// A start gets a new allowance, so that its user can delete files. That also keeps a restore
+		// A start gets a new allowance, so that its user can delete files. It also keeps a restore
 		// from counting as growth.
 		if old := previous.pieces[id]; old != nil && slices.ContainsFunc(p.Writers, func(w Writer) bool { return slices.Contains(old.Writers, w) }) {
 			p.grown, p.growing = old.grown+p.used-old.used, p.used > old.used
