@@ -101,6 +101,9 @@ func named(path []string, argument string, words map[string]string) (plurals []s
 	if path[0] == "edge" { // its tokens and images are not a cluster's
 		return nil
 	}
+	if path[0] == "undelete" && path[1] == backups.Singular() {
+		return []string{deletedBackups.Plural}
+	}
 	if path[0] == "undelete" {
 		return []string{deletions.Plural}
 	}

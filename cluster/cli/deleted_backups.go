@@ -15,7 +15,6 @@ import (
 
 var deletedBackups = noun[api.Backup]{
 	Noun:        nouns.DeletedBackups,
-	argument:    "BACKUP",
 	example:     backups.example,
 	listUsage:   "List the backups that can be undeleted",
 	removeUsage: "Erase deleted backups now",

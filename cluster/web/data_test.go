@@ -242,7 +242,9 @@ func TestFailedBackupsAndRestoresAreShown(t *testing.T) {
 	d.until(path, "a pack is missing").Expect(t, 200, ">damaged<")
 
 	// The simulated node cannot read its repositories.
-	require.NoError(t, d.Client.DeleteBackup(t.Context(), made(d.Client.Backups(t.Context()))(t)[0].ID))
+	for _, b := range made(d.Client.Backups(t.Context()))(t) {
+		require.NoError(t, d.Client.DeleteBackup(t.Context(), b.ID))
+	}
 	d.press(d.follow(d.Get("/t/blue/backups"), "Deleted backups"), "Undelete").Expect(t, 200, "is back")
 	d.press(d.follow(d.follow(d.Get("/t/blue/backups"), "Restore…"), "New volume"), "Create volume", "name", "trial").Expect(t, 200)
 	failed := d.follow(d.until("/t/blue/volumes/trial", "Its restore has failed"), "See the restore from backup [-a-z0-9]+")
