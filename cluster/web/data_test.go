@@ -241,11 +241,12 @@ func TestFailedBackupsAndRestoresAreShown(t *testing.T) {
 	d.press(d.Get(path), "Verify").Expect(t, 200, "is being verified")
 	d.until(path, "a pack is missing").Expect(t, 200, ">damaged<")
 
-	// The simulated node cannot read its repositories.
 	for _, b := range made(d.Client.Backups(t.Context()))(t) {
 		require.NoError(t, d.Client.DeleteBackup(t.Context(), b.ID))
 	}
 	d.press(d.follow(d.Get("/t/blue/backups"), "Deleted backups"), "Undelete").Expect(t, 200, "is back")
+
+	// The simulated node cannot read its repositories.
 	d.press(d.follow(d.follow(d.Get("/t/blue/backups"), "Restore…"), "New volume"), "Create volume", "name", "trial").Expect(t, 200)
 	failed := d.follow(d.until("/t/blue/volumes/trial", "Its restore has failed"), "See the restore from backup [-a-z0-9]+")
 	if again := d.press(failed, "Retry").Expect(t, 200, "The restore has begun"); again.Path == failed.Path {
