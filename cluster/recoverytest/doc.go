@@ -1,0 +1,7 @@
+// Package recoverytest checks that no sequence of ordinary commands and lost nodes loses data.
+//
+// Its tests run the real client, deploy/project, the API server, the reconciler and all loops of
+// package leader in fake time. Only the nodes are simulated, and their data is a version number.
+// The oracle follows that data by itself, and never reads the controller's lineages. Start reading
+// at the invariants in oracle_test.go.
+package recoverytest

@@ -1,0 +1,136 @@
+package recoverytest
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ciaocloud/ciao/internal/clip"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestKnownSequences(t *testing.T) {
+	const lose = "kill shop-db-1; evacuate --lost"
+	f := newFront(t)
+	for name, sequence := range map[string]string{
+		"down and up keep a lost VOLUME held": "compose up !; backup; " + lose + "; compose up; compose down; compose up; follow refusal !; compose up !",
+		"an empty successor displaces no backup": "edit cover; compose up !; backup; " + lose +
+			"; compose down !; delete volume shop-cover !; compose up !; backup; days 8; days 8; days 8",
+		"a displaced backup can be undeleted": "compose up !; backup; backup; days 6; undelete backup #1 !; rollback instance shop-db-1 --to #9 !",
+		"two volumes return from one instant": "edit cover data; compose up !; backup; backup --volume shop-data; " + lose + " --restore !; compose up !",
+		"an undeleted VOLUME keeps its backups": "compose up !; backup; compose down -v !; undelete instance shop-db-1 !; compose up !; " + lose +
+			" --restore !; compose up !",
+		"a VOLUME is restored into the volume over it": "compose up !; backup; edit cover; compose up !; rollback instance shop-db-1 --to #1 !",
+		"a rollback leaves read-only mounts alone": "edit data sidecar; compose up !; create snapshot --instance shop-sidecar-1; " +
+			"rollback instance shop-sidecar-1 --to #1 !",
+		"evacuate and status report an empty start": "compose up !; " + lose + " !; status shop-db-1 !",
+		"a returned node's volume stays for 30 days": "edit cover; compose up !; backup; " + lose +
+			" --restore !; return; days 29; status shop-cover !; undelete volume shop-cover --as newer !",
+
+		"a rollback that loses its node starts nothing empty": "compose up !; backup; rollback instance shop-db-1 --to latest &0; " + lose,
+		"a rollback that loses its node is recovered":         "edit cover; compose up !; backup; rollback volume shop-cover --to latest &0; " + lose + " --restore; compose up !",
+		"nothing starts with a lost volume":                   "compose up !; backup; edit logs; compose up !; " + lose + " --restore; days 1; return; uncordon; follow reason !; compose up !",
+		"up recommends no deleted backup":                     "compose up !; backup; " + lose + "; delete backup #1 !; compose up; follow refusal",
+		"detached volumes return on one node":                 "edit data logs cover; compose up !; backup; compose down !; kill shop-data; evacuate --lost --restore !; compose up !",
+	} {
+		t.Run(name, func(t *testing.T) {
+			steps := strings.Split(sequence, "; ")
+			if o := f.play(t, steps); o.broken != "" {
+				t.Error(describe(steps, o))
+			}
+		})
+	}
+}
+
+func TestModel(t *testing.T) {
+	switch sequence := os.Getenv("CIAO_MODEL_STEPS"); {
+	case sequence != "":
+		steps := strings.Split(sequence, "; ")
+		o := newFront(t).play(t, steps)
+		if t.Log(describe(steps, o)); o.broken != "" {
+			t.Fail()
+		}
+	case testing.Short():
+		testModel(t, 5)
+	default:
+		testModel(t, 40)
+	}
+}
+
+func TestModelLong(t *testing.T) {
+	require.Slow(t)
+	if require.Running(t, require.TierRelease) {
+		testModel(t, 20_000)
+	} else {
+		testModel(t, 2000)
+	}
+}
+
+// testModel plays random sequences, and shrinks the first of each kind of failure.
+func testModel(t *testing.T, sequences int) {
+	first, err := strconv.Atoi(os.Getenv("CIAO_MODEL_SEED"))
+	if err == nil {
+		sequences = 1
+	}
+	if n, err := strconv.Atoi(os.Getenv("CIAO_MODEL_SEQUENCES")); err == nil {
+		sequences = n
+	}
+	before := debug.SetGCPercent(800) // its heap is small
+	t.Cleanup(func() { debug.SetGCPercent(before) })
+	var reported sync.Map // by kind
+	for worker, workers := 0, min(sequences, runtime.GOMAXPROCS(0)); worker < workers; worker++ {
+		t.Run(strconv.Itoa(worker), func(t *testing.T) {
+			f := newFront(t)
+			t.Parallel()
+			for seed := first + worker; seed < first+sequences; seed += workers {
+				steps := generate(seed)
+				o := f.play(t, steps)
+				if o.broken == "" {
+					continue
+				}
+				if _, again := reported.LoadOrStore(kindOf(o), true); again {
+					t.Errorf("seed %d: %s", seed, o.problem)
+				} else {
+					t.Errorf("seed %d: %s", seed, describe(f.shrink(t, steps, o)))
+				}
+			}
+		})
+	}
+}
+
+var particulars = regexp.MustCompile(`\S*(shop-|\d)\S*`)
+
+// kindOf returns a failure without its names and numbers.
+func kindOf(o *oracle) string { return clip.Runes(particulars.ReplaceAllString(o.problem, "_"), 120) }
+
+// shrink removes steps and overlaps for as long as the sequence fails in the same way.
+func (f *front) shrink(t *testing.T, steps []string, failure *oracle) ([]string, *oracle) {
+	try := func(simpler []string) {
+		if o := f.play(t, simpler); kindOf(o) == kindOf(failure) {
+			steps, failure = simpler, o
+		}
+	}
+	steps = steps[:failure.steps]
+	for _, size := range []int{2, 1} {
+		for at := len(steps) - size; at >= 0; at -= size {
+			try(slices.Concat(steps[:at], steps[at+size:]))
+		}
+	}
+	for at := range steps {
+		if line, _, overlaps := strings.Cut(steps[at], " &"); overlaps {
+			try(slices.Concat(steps[:at], []string{line}, steps[at+1:]))
+		}
+	}
+	return steps, failure
+}
+
+func describe(steps []string, o *oracle) string {
+	return fmt.Sprintf("%s\ninvariant: %s\nCIAO_MODEL_STEPS='%s'\n%s", o.problem, o.broken, strings.Join(steps, "; "), strings.Join(o.log, "\n"))
+}
