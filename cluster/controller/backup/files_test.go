@@ -29,10 +29,11 @@ func TestWhereFilesAreRead(t *testing.T) {
 		change func(*snapshot)
 		want   string
 	}{
-		"an instance":       {func(*snapshot) {}, "[{/data p }]"},
-		"a volume":          {func(s *snapshot) { s.Subject.Instance = nil }, "[{/data p }]"},
-		"a detached volume": {func(s *snapshot) { s.Subject.Instance = nil; s.Subject.Volumes[0].SetMounts(nil) }, "[{/ p }]"},
-		"a subpath":         {func(s *snapshot) { s.Subject.Volumes[0].Place.Subpath = "a" }, "[{/data p a} {/.parts/notes p }]"},
+		"an instance":        {func(*snapshot) {}, "[{/data p }]"},
+		"a volume":           {func(s *snapshot) { s.Subject.Instance = nil }, "[{/data p }]"},
+		"a detached volume":  {func(s *snapshot) { s.Subject.Instance, s.Parts[0].Target = nil, "" }, "[{/ p }]"},
+		"an imported volume": {func(s *snapshot) { s.Subject = cluster.Subject{Volumes: []cluster.Volume{{ID: "v"}}} }, "[{/data p }]"},
+		"a subpath":          {func(s *snapshot) { s.Subject.Volumes[0].Place.Subpath = "a" }, "[{/data p a} {/.parts/notes p }]"},
 		"a covered VOLUME": {func(s *snapshot) {
 			s.Parts = []cluster.Part{{ID: "q", Role: cluster.PartImageVolume, Target: "/data", Content: cluster.ContentFiles}, s.Parts[0]}
 		}, "[{/data p } {/.parts/VOLUME/data q }]"},

@@ -56,7 +56,7 @@ func (c Copy) mount(mounts []task.Mount, p cluster.Part) []task.Mount {
 		case p.Role != cluster.PartVolume || v.ID != p.Volume:
 		case c.Subject.Instance != nil:
 			places = v.PlacesIn(c.Subject.Instance.ID)
-		case v.Place.Target == "" || v.Place.Subpath != "":
+		case p.Target == "" || v.Place.Subpath != "":
 			places = []cluster.VolumePlace{{Target: "/"}}
 		}
 	}

@@ -34,8 +34,8 @@ type Files struct {
 	Repository *Repository
 	ID         string
 	Root       string // the directory's absolute path in the snapshot
-	// Scratch is a private directory for small files, which the caller removes. Without it, reading
-	// such a file takes about twice as long.
+	// Scratch is a private directory for small files, which the caller removes. Without one,
+	// such a file takes two runs of restic.
 	Scratch string
 
 	fetched filecopy.Directory // has the last result of Find, or is empty
