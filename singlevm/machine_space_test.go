@@ -30,7 +30,8 @@ func TestMachineTenantFillsNode(t *testing.T) {
 	}
 	ciao("blue", "delete instance old --wait")
 	ciao("blue", "delete volume old")
-	ciao("green", "update volume app --size 10MiB") // the node must learn of it without a restart
+	ciao("green", "update instance app --memory-mib 320") // files on a tmpfs count as its memory
+	ciao("green", "update volume app --size 10MiB")       // the node must learn of it without a restart
 	ciao("green", "exec app -- dd if=/dev/zero of=/d/log bs=1M count=195")
 	await("green", "status", "volume app (196 MiB)")
 	await("blue", "status", "filling up")

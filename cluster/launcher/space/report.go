@@ -20,6 +20,7 @@ func (m *Monitor) Report() cluster.Space {
 		return cluster.Space{}
 	}
 	report := cluster.Space{Volumes: map[string]cluster.DataUse{}, Instances: map[string]cluster.DataUse{}, StagingMiB: s.stagingMiB}
+	used, copied := map[string]int64{}, map[string]int64{} // on all disks
 	for _, f := range s.disks {
 		filling := diskAt(f.Path).filling()
 		for id, p := range f.pieces {
@@ -27,10 +28,8 @@ func (m *Monitor) Report() cluster.Space {
 			if p.Volume {
 				uses = report.Volumes
 			}
-			use := uses[id]
-			use.UsedMiB, use.CopiedMiB = use.UsedMiB+mebibytes(p.used), use.CopiedMiB+mebibytes(p.copied)
-			use.SizeMiB, use.Filling = p.SizeMiB, use.Filling || filling
-			uses[id] = use
+			used[id], copied[id] = used[id]+p.used, copied[id]+p.copied
+			uses[id] = cluster.DataUse{UsedMiB: mebibytes(used[id]), CopiedMiB: mebibytes(copied[id]), SizeMiB: p.SizeMiB, Filling: filling || uses[id].Filling}
 		}
 	}
 	keepLargest(report.Volumes)
