@@ -73,11 +73,11 @@ func (t *tour) killTargetQEMU(api.Move) (mend func()) {
 }
 
 // sparseDisk mounts an ext4 file system, which can be filled without writing much.
-func (m *machine) sparseDisk(directory string) {
+func (m *machine) sparseDisk(directory, size string) {
 	m.Helper()
 	require.Command(m, "mke2fs", "mount")
 	file := filepath.Join(m.TempDir(), "disk")
-	m.tool("mke2fs", "-q", "-t", "ext4", "-m", "0", "-N", "65536", "-J", "size=16", file, "8G")
+	m.tool("mke2fs", "-q", "-t", "ext4", "-m", "0", "-N", "65536", "-J", "size=16", file, size)
 	require.NoError(m, os.MkdirAll(directory, 0o700))
 	m.tool("mount", "-o", "loop,discard", file, directory)
 	m.Cleanup(func() { disk(directory).detach(m) })

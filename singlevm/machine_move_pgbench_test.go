@@ -56,7 +56,7 @@ func playTour(t *testing.T, launch func(*testing.T, *client.Client) *postgres) {
 	}
 	m := newMachine(t)
 	for number := 1; number <= 3; number++ {
-		m.sparseDisk(nodeOf(number).directory())
+		m.sparseDisk(nodeOf(number).directory(), "8G")
 	}
 	s := &tour{mover: newMover(m, 3), random: rand.New(rand.NewPCG(seed(t), 0))}
 	s.db = launch(t, s.blue)

@@ -1,6 +1,7 @@
 package singlevm
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -19,9 +20,14 @@ func TestMachineTenantFillsNode(t *testing.T) {
 		return m.ciao(0, tenant, append(strings.Fields(words), more...)...)
 	}
 	await := func(tenant, words, text string) {
-		machinetest.Eventually(t, words+" prints "+text, commandLimit, func() bool { return strings.Contains(ciao(tenant, words), text) })
+		as := layout{DefaultDirectory}.client(tenant)
+		args := append(strings.Fields(words), "--controller", as.Controller, "--cert", as.Certificate, "--ca-cert", as.CA)
+		machinetest.Eventually(t, words+" prints "+text, commandLimit, func() bool { // with any exit code
+			return strings.Contains(m.run(exec.Command(m.program("ciao"), args...)).out, text)
+		})
 	}
-	small := m.disk(node{layout{DefaultDirectory}, 2}.directory(), "240m") // short below 40 MiB
+	small := nodeOf(2).directory()
+	m.sparseDisk(small, "280M") // short below about 40 MiB
 	m.must("setup", "--nodes", "2")
 	ciao("blue", "evacuate "+ciao("blue", "list nodes --label number=1 -f {{.hostname}}"))
 	for name, tenant := range map[string]string{"db": "blue", "old": "blue", "app": "green"} {
@@ -30,12 +36,11 @@ func TestMachineTenantFillsNode(t *testing.T) {
 	}
 	ciao("blue", "delete instance old --wait")
 	ciao("blue", "delete volume old")
-	ciao("green", "update instance app --memory-mib 320") // files on a tmpfs count as its memory
 	ciao("green", "update volume app --size 10MiB")       // the node must learn of it without a restart
-	ciao("green", "exec app -- dd if=/dev/zero of=/d/log bs=1M count=195")
-	await("green", "status", "volume app (196 MiB)")
+	ciao("green", "exec app -- dd if=/dev/zero of=/d/log bs=1M count=190 conv=fsync")
+	await("green", "status", "volume app (191 MiB)")
 	await("blue", "status", "filling up")
-	await("green", "list volumes", "196 MiB")
+	await("green", "list volumes", "191 MiB")
 
 	// The rest goes to a deleted file, as after a careless rotation of the log.
 	m.ciao(anyFailure, "green", "exec", "app", "--", "sh", "-c", "exec >/d/open; rm /d/open; while head -c 1048576 /dev/zero; do sleep 1; done")
@@ -51,6 +56,6 @@ func TestMachineTenantFillsNode(t *testing.T) {
 		return err == nil && app.DiskMiBUsed >= 20
 	})
 	m.must("cleanup")
-	small.detach(m.machine)
+	disk(small).detach(m.machine)
 	m.cleanup()
 }
