@@ -16,7 +16,7 @@ func TestUsageThatIsUnknown(t *testing.T) {
 	if err := terminal.List(&table, terminal.Output{Format: "table"}, unknown, usageColumns); err != nil {
 		t.Fatal(err)
 	}
-	if row := strings.Fields(strings.Split(table.String(), "\n")[1]); row[1] != "?/0.5" || row[2] != "?/64" || row[4] != "?" {
+	if row := strings.Fields(strings.Split(table.String(), "\n")[1]); row[1] != "?/0.5" || row[2] != "?/64" || row[5] != "?" {
 		t.Errorf("the row is %q", row)
 	}
 }

@@ -46,7 +46,7 @@ func TestSelect(t *testing.T) {
 		{Search: "3h"}:                      "/0",
 		{Offset: 1, Limit: 1}:               "db-10 /3",
 		{Offset: 1 << 30, Limit: 1<<31 - 1}: "/3",
-		{Sort: "-"}:                         `volumes cannot be sorted by "-"; use one of name, state, size, content, instance, target, age, id, reason`,
+		{Sort: "-"}:                         `volumes cannot be sorted by "-"; use one of name, state, size, used, content, instance, target, age, id, reason`,
 	} {
 		if got := selected(t, Volumes, volumes, q); got != want {
 			t.Errorf("%+v: got %s, want %s", q, got, want)

@@ -22,7 +22,7 @@ func Filling(data []Stored) *cluster.Concern {
 		largest = append(largest, fmt.Sprintf("%s %s (%d MiB)", d.Kind, d.Name, d.MiB))
 	}
 	next := step("Delete files or snapshots that you do not need, or ask an operator to add space or move data", "show", data[0].Kind, data[0].Name)
-	return concern(cluster.Warning, cluster.CauseFull, "its node's disk is filling up; your largest data there: "+strings.Join(largest, ", "), "", time.Time{}, next)
+	return concern(cluster.Warning, cluster.CauseFull, "its node's disk is filling up; the tenant's largest data there: "+strings.Join(largest, ", "), "", time.Time{}, next)
 }
 
 // Staging decides about data that a backup must first copy on its node. It warns from four fifths
