@@ -185,7 +185,7 @@ func copyOut(name string, entry func(*tar.Header)) func(*testing.T, *restic.Repo
 var faults = map[string]struct {
 	handle http.HandlerFunc
 	only   []string // parts of "OPERATION/REQUEST"; nil is all
-	// speed is that of the watchdog's clock from the first fault on. At the default of 1, restic has
+	// speed is that of the watchdog's clock from the first fault on. At the default, 1, restic has
 	// the time to give up, and to draw its own conclusions.
 	speed int
 	says  string
