@@ -36,7 +36,7 @@ func TestMachineTenantFillsNode(t *testing.T) {
 	}
 	ciao("blue", "delete instance old --wait")
 	ciao("blue", "delete volume old")
-	ciao("green", "update volume app --size 10MiB")       // the node must learn of it without a restart
+	ciao("green", "update volume app --size 10MiB") // the node must learn of it without a restart
 	ciao("green", "exec app -- dd if=/dev/zero of=/d/log bs=1M count=190 conv=fsync")
 	await("green", "status", "volume app (191 MiB)")
 	await("blue", "status", "filling up")
