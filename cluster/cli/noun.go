@@ -89,7 +89,8 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"list", "projects sources", "List projects, or those whose files are stored"},
 	{"list", "deletions snapshots restores moves", "List deleted data, snapshots, or recent restores or moves"},
 	{"list", "secrets logins ssh-keys", "List secrets or logins, without values, or SSH keys"},
-	{"list", "repositories backups deleted-backups files", "List backups, their repositories, or the files in a copy"},
+	{"list", "repositories backups deleted-backups", "List backups, or their repositories"},
+	{"list", "volumes files", "List volumes, or the files in a snapshot or backup"},
 	{"list", "nodes controllers", "List the nodes, or the controllers (operator)"},
 	{"list", "pools external-ips", "List the pools of external IPs, or the tenant's addresses"},
 	{"list", "users api-keys", "List users and their roles, or API keys (owner)"},
@@ -104,9 +105,10 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"show", "secret login", "Show details of secrets or registry logins"},
 	{"show", "repository backup deleted-backup", "Show repositories, or backups and how restic reads them"},
 	{"delete", "secret source", "Delete secrets that nothing uses, or the stored files of projects"},
-	{"delete", "repository backup", "Stop using repositories, which keep their backups; or remove backups"},
+	{"delete", "backup deleted-backup", "Delete backups, or erase deleted ones now"},
+	{"delete", "login ssh-key", "Delete registry logins or SSH keys; existing instances are not affected"},
 	{"delete", "user api-key", "Delete users with all their credentials, or revoke API keys (owner)"},
-	{"delete", "deletion snapshot deleted-backup", "Erase deleted data or snapshots; this cannot be undone"},
+	{"delete", "deletion snapshot", "Erase deleted data or snapshots; this cannot be undone"},
 }
 
 // A namer supplies the values of an argument, for completion and hints.
