@@ -37,8 +37,10 @@ func TestKnownSequences(t *testing.T) {
 		"a rollback that loses its node starts nothing empty": "compose up !; backup; rollback instance shop-db-1 --to latest &0; " + lose,
 		"a rollback that loses its node is recovered":         "edit cover; compose up !; backup; rollback volume shop-cover --to latest &0; " + lose + " --restore; compose up !",
 		"nothing starts with a lost volume":                   "compose up !; backup; edit logs; compose up !; " + lose + " --restore; days 1; return; uncordon; follow reason !; compose up !",
-		"up recommends no deleted backup":                     "compose up !; backup; " + lose + "; delete backup #1 !; compose up; follow refusal",
-		"detached volumes return on one node":                 "edit data logs cover; compose up !; backup; compose down !; kill shop-data; evacuate --lost --restore !; compose up !",
+		"a volume returns after the others were restored": "edit data; compose up !; backup; edit logs; compose up !; " + lose +
+			" --restore; days 1; return; uncordon; follow reason; edit logs; compose up --force !",
+		"up recommends no deleted backup":     "compose up !; backup; " + lose + "; delete backup #1 !; compose up; follow refusal",
+		"detached volumes return on one node": "edit data logs cover; compose up !; backup; compose down !; kill shop-data; evacuate --lost --restore !; compose up !",
 	} {
 		t.Run(name, func(t *testing.T) {
 			steps := strings.Split(sequence, "; ")

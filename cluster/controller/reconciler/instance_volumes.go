@@ -117,6 +117,17 @@ func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Del
 	return command
 }
 
+// reunion is the remedy for an instance that was restored without a volume whose node has since
+// returned. It can follow that volume only if no other ties it to its present node.
+func reunion(view store.Reader, i cluster.Instance) string {
+	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
+		if v.Stays() && !v.Ephemeral && v.Node == i.Node {
+			return "volume " + state.VolumeName(v) + " was restored on another, so remove the mount of the returned one (--force keeps the volume); `ciao list deletions` shows the rest of that node's data"
+		}
+	}
+	return "`ciao undelete instance " + i.Name + " --replace` brings back the rest of that node's data"
+}
+
 // restoring returns the reason why an instance must wait for its data; empty if it may start.
 func restoring(view store.Reader, i cluster.Instance) string {
 	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
@@ -125,7 +136,7 @@ func restoring(view store.Reader, i cluster.Instance) string {
 		case v.State == cluster.VolumeLost:
 			return "waits until its lost volume " + state.VolumeName(v) + " is restored or detached"
 		case v.Stays() && v.Node != i.Node && i.LeftData != nil && i.LeftData.Node == v.Node:
-			return "its volume " + state.VolumeName(v) + " has returned with a lost node; `ciao undelete instance " + i.Name + " --replace` brings back the rest of that node's data"
+			return "its volume " + state.VolumeName(v) + " has returned with a lost node; " + reunion(view, i)
 		}
 	}
 	restore, waits := state.RestoreOf(view, i)
