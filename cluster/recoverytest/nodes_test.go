@@ -3,6 +3,7 @@ package recoverytest
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"maps"
@@ -109,6 +110,10 @@ func (f *fleet) tell(source string, operand ssntp.Operand, body any) {
 	if err != nil {
 		panic(err)
 	}
+	f.queue(source, operand, data)
+}
+
+func (f *fleet) queue(source string, operand ssntp.Operand, data []byte) {
 	receive := f.receive
 	f.frames <- func() {
 		receive(ssntp.Frame{Operand: operand, Source: ssntp.ID(uuid.MustParse(source)), Payload: data})
@@ -163,7 +168,11 @@ func (f *fleet) Send(_ context.Context, frame ssntp.Frame) error {
 		return cluster.ErrUnavailable
 	case frame.Operand == ssntp.Configure && n == nil:
 		return payload.Handle(body, func(c payload.Configure) { f.tell(to, ssntp.ConcentratorState, agentReport(to, c.CNCI)) })
-	case n == nil || n.dead:
+	case n == nil:
+		return nil
+	case n.dead: // the scheduler returns the frame
+		header := binary.BigEndian.AppendUint16(nil, uint16(frame.Operand))
+		f.queue(schedulerID, ssntp.Undeliverable, slices.Concat(header, frame.Destination[:], make([]byte, 10), body))
 		return nil
 	}
 	switch frame.Operand {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,7 +64,7 @@ func (f *front) play(t *testing.T, steps []string) (o *oracle) {
 		defer db.Close()
 		o = newOracle(db)
 		w := &world{front: f, t: t, oracle: o, fleet: newFleet(t.Context(), o), calm: true}
-		f.Store, f.tasks = db, w.fleet.runTask
+		f.Store, f.tasks = &watchedStore{Store: db, oracle: o}, w.fleet.runTask
 		f.controller.Attach(w.fleet)
 		w.lead()
 		defer func() { w.resign() }()
@@ -77,6 +78,24 @@ func (f *front) play(t *testing.T, steps []string) (o *oracle) {
 		}
 	})
 	return o
+}
+
+// watchedStore reports a loop that never stops writing, which would keep fake time from advancing.
+type watchedStore struct {
+	store.Store
+	oracle  *oracle
+	updates atomic.Int64
+}
+
+func (s *watchedStore) Update(ctx context.Context, change func(store.Tx) error) (store.Revision, error) {
+	const most = 10_000
+	if s.updates.Add(1) > most {
+		loop.Sleep(ctx, time.Second)
+		unlock := s.oracle.lock()
+		s.oracle.fail(tidy, "a loop keeps writing to the store")
+		unlock()
+	}
+	return s.Store.Update(ctx, change)
 }
 
 // noteRows adds the controller's view to the log of a failure.
