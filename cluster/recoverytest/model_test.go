@@ -39,6 +39,8 @@ func TestKnownSequences(t *testing.T) {
 		"nothing starts with a lost volume":                   "compose up !; backup; edit logs; compose up !; " + lose + " --restore; days 1; return; uncordon; follow reason !; compose up !",
 		"a volume returns after the others were restored": "edit data; compose up !; backup; edit logs; compose up !; " + lose +
 			" --restore; days 1; return; uncordon; follow reason; edit logs; compose up --force !",
+		"an earlier --force discards no restored data": "edit sidecar; compose up !; backup; edit logs; compose up --force !; " + lose +
+			" --restore; return; uncordon",
 		"up recommends no deleted backup":     "compose up !; backup; " + lose + "; delete backup #1 !; compose up; follow refusal",
 		"detached volumes return on one node": "edit data logs cover; compose up !; backup; compose down !; kill shop-data; evacuate --lost --restore !; compose up !",
 	} {

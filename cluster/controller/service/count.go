@@ -62,7 +62,10 @@ func (p *planner) isExtra(m *member) bool {
 
 // keeps reports whether an instance has data that the service is not permitted to discard.
 func (p *planner) keeps(m *member) bool {
-	return m.protected() && !m.evacuating && !(m.needs == replace && p.service.Rollout.Force && !p.halted())
+	s := &p.service
+	// The permission was for one update, and ends for an instance that has completed it.
+	forced := s.Rollout.Force && !p.halted() && (s.Rollout.Active() || m.Revision != s.Current.Number)
+	return m.protected() && !m.evacuating && !(m.needs == replace && forced)
 }
 
 func keeps(m *member) string {
