@@ -159,7 +159,7 @@ func (w *world) compose(ctx context.Context, c command) error {
 	require.NoError(w.t, err)
 	if c[1] == "up" {
 		if c.has("--force") {
-			defer w.oracle.giveUp(database) // also if the update outlasts the command
+			defer func() { w.oracle.giveUp(database) }() // also if the update outlasts the command
 			w.oracle.giveUp(database)
 		}
 		return second(p.Up(ctx, files, project.UpOptions{RemoveOrphans: true, Force: c.has("--force"), Recreate: c.has("--force-recreate")}))
