@@ -73,6 +73,8 @@ type Node struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// this store has not yet seen its whole inventory
 	Unchecked bool `json:"unchecked,omitempty"`
+	// it has sent no inventory since the store was restored, so State may be that of the backup
+	Unreported bool `json:"unreported,omitempty"`
 	// all that are placed on it, without CNCIs
 	Instances int `json:"instances"`
 	Running   int `json:"running"` // those that are active
