@@ -254,7 +254,7 @@ func (u undeleter) settle() {
 	u.must("controller", "stop")
 	u.operate("store", "restore", backup, "--force", "--config", layout{DefaultDirectory}.clusterFile())
 	u.must("controller", "start")
-	u.operate("store", "settle")
+	u.poll("the store is settled", func() error { return u.user(operatorName).SettleStore(u.ctx) })
 	u.deleted("instances", "young")
 	u.deleted("volumes", "young")
 	u.do("undelete instance young", "")

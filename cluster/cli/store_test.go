@@ -36,7 +36,7 @@ func rowLines(t *testing.T, name string) string {
 	lines := slices.DeleteFunc(bytes.SplitAfter(bytes.TrimSuffix(data, []byte("\n")), []byte("\n")), func(line []byte) bool {
 		return bytes.Contains(line, []byte(`"restorations/`)) // the mark of a restore
 	})
-	return string(bytes.Join(lines[1:len(lines)-1], nil))
+	return strings.ReplaceAll(string(bytes.Join(lines[1:len(lines)-1], nil)), `"unreported":true,`, "") // and that of its nodes
 }
 
 func backUp(t *testing.T) string {

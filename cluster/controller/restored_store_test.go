@@ -121,6 +121,43 @@ func TestRestoredStoreKeepsWhatItDoesNotKnow(t *testing.T) {
 	})
 }
 
+func TestSettlingWaitsForTheReportsOfNodes(t *testing.T) {
+	for name, c := range map[string]struct {
+		unknown, returns bool
+		refusal          string
+	}{
+		"late":                    {returns: true},
+		"late, with unknown data": {unknown: true, returns: true, refusal: "has just reported data"},
+		"dead":                    {refusal: "has not reported since"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.create(1, "old")
+				w.untilState(cluster.Active, 1)
+				backup, node := w.backUp(), w.instance("old").Node
+				if c.unknown {
+					w.create(1, "young")
+					w.untilState(cluster.Active, 2)
+				}
+				w.fake.disconnect(node)
+				w.restore(backup)
+				if c.returns {
+					time.AfterFunc(5*time.Second, func() { w.fake.reconnect(node) })
+				}
+				if c.refusal != "" {
+					if err := w.c.SettleStore(w.ctx); err == nil || !strings.Contains(err.Error(), c.refusal) {
+						w.t.Fatalf("got %v, want a refusal with %q", err, c.refusal)
+					}
+					w.until("the node has reported or is missing", func() bool {
+						return c.returns || state.Nodes.Peek(w.db.Latest(), node).State == cluster.NodeMissing
+					})
+				}
+				w.settle()
+			})
+		})
+	}
+}
+
 // TestRestoredStoreFindsWhatWasPlacedSince: an instance that waited for a node at the time of the
 // backup and has one now is found there, and not started again elsewhere.
 func TestRestoredStoreFindsWhatWasPlacedSince(t *testing.T) {

@@ -26,8 +26,8 @@ func distrustStore(tx store.Tx, node string) error {
 // checked records that a node's whole inventory has been compared with the store.
 func (r *Reconciler) checked(node string) {
 	r.editNode(node, func(n *cluster.Node) (cluster.Event, bool) {
-		was := n.Unchecked
-		n.Unchecked = false
+		was := n.Unchecked || n.Unreported
+		n.Unchecked, n.Unreported = false, false
 		return cluster.Event{}, was
 	})
 }

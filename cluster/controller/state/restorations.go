@@ -48,6 +48,9 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 			if rowErr == nil && strings.HasPrefix(r.Path, Services.Name()+"/") {
 				r.Value, rowErr = restoredService(r.Value)
 			}
+			if rowErr == nil && strings.HasPrefix(r.Path, Nodes.Name()+"/") {
+				r.Value, rowErr = restoredNode(r.Value)
+			}
 			dropped := r.Path == mark.Path || strings.HasPrefix(r.Path, Sessions.Name()+"/")
 			if (rowErr != nil || !dropped) && !yield(r, rowErr) {
 				return
@@ -57,6 +60,15 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 			yield(mark, err)
 		}
 	}
+}
+
+func restoredNode(value []byte) ([]byte, error) {
+	var n cluster.Node
+	if err := json.Unmarshal(value, &n); err != nil {
+		return nil, cluster.Wrap(err, "read a node of the backup")
+	}
+	n.Unreported = true
+	return json.Marshal(n)
 }
 
 // Restored reports whether the store is a restored one that is not settled.
