@@ -12,7 +12,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
@@ -21,52 +20,42 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
 
-// Each reader of a backup runs restic, which keeps the repository's index in memory.
-const (
-	maxReaders         = 16
-	maxReadersOfTenant = 4
-
-	maxSkipped = 10 // special files that a result names
-)
-
-// readers counts the running tasks of type Files.
-type readers struct {
-	mu       sync.Mutex
-	all      int
-	byTenant map[string]int
-}
-
-func (r *readers) admit(tenant string) (release func(), err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch {
-	case r.byTenant[tenant] >= maxReadersOfTenant:
-		return nil, fmt.Errorf("%w: the tenant has %d listings and copies of files running on the node, which is the limit; wait for one to end", cluster.ErrOverQuota, maxReadersOfTenant)
-	case r.all >= maxReaders:
-		return nil, fmt.Errorf("%w: the node has %d listings and copies of files running, which is the limit; try again later", cluster.ErrUnavailable, maxReaders)
-	case r.all == 0:
-		r.byTenant = map[string]int{}
-	}
-	r.all++
-	r.byTenant[tenant]++
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.all--
-		r.byTenant[tenant]--
-	}, nil
-}
+// maxSkipped is how many skipped special files a result names.
+const maxSkipped = 10
 
 // files lists or copies files of a snapshot or backup.
 func (j job) files(ctx context.Context, request task.Files) (task.Result, error) {
-	release, err := j.worker.readers.admit(j.tenant)
+	ctx, release, err := j.worker.readers.admit(ctx, j.tenant)
 	if err != nil {
 		return task.Result{}, err
 	}
 	defer release()
+	request.Archive = contextWriter{ctx, request.Archive}
+	read := j.snapshotFiles
 	if request.Repository != nil {
-		return j.backupFiles(ctx, request)
+		read = j.backupFiles
 	}
+	result, err := read(ctx, request)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return result, err
+}
+
+// contextWriter fails once its context has ended.
+type contextWriter struct {
+	ctx context.Context
+	io.Writer
+}
+
+func (w contextWriter) Write(data []byte) (int, error) {
+	if err := w.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return w.Writer.Write(data)
+}
+
+func (j job) snapshotFiles(ctx context.Context, request task.Files) (task.Result, error) {
 	directory, kept, err := j.findSnapshot(request.Snapshot)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return task.Result{}, err

@@ -241,18 +241,34 @@ func TestFilesOfABackupThatLacksData(t *testing.T) {
 	}
 }
 
-func TestReadersOfFilesAreBounded(t *testing.T) {
-	var r readers
-	var release func()
-	for n := range maxReaders {
-		var err error
-		release, err = r.admit(fmt.Sprint(n / maxReadersOfTenant))
-		require.NoError(t, err)
+func TestTenantsShareTheReadersOfANode(t *testing.T) {
+	t.Parallel()
+	n := newCaptureNode(t, t.TempDir())
+	plant(t, n.places[1], "a="+strings.Repeat("x", 1<<17))
+	request, r := n.filesOfSnapshot(), &n.worker.readers
+	admit := func(tenant string, want error) {
+		t.Helper()
+		if _, _, err := r.admit(t.Context(), tenant); !errors.Is(err, want) || len(r.running) > maxReaders {
+			t.Fatalf("tenant %q: got %v with %d readers, want %v", tenant, err, len(r.running), want)
+		}
 	}
-	_, full := r.admit("other")
-	release()
-	_, greedy := r.admit("0")
-	if _, err := r.admit("other"); err != nil || !errors.Is(full, cluster.ErrUnavailable) || !errors.Is(greedy, cluster.ErrOverQuota) {
-		t.Errorf("a full node: %v; a tenant at its limit: %v; another: %v", full, greedy, err)
+	archive := &interrupter{first: func() { // while the copy is stalled
+		for k := 1; k < maxReaders; k++ {
+			admit(strings.Repeat("a", k/maxReadersOfTenant), nil)
+		}
+		admit("a", cluster.ErrOverQuota)
+		admit("fifth", nil)
+		admit("fifth", cluster.ErrUnavailable)
+	}}
+	request.Path, request.Archive = "/srv/data/app/log", archive
+	_, err := n.readFiles("", request)
+	if _, incomplete := planted(t, &archive.written); !errors.Is(err, errPreempted) || incomplete == nil {
+		t.Errorf("the copy ends with %v, and its archive with %v", err, incomplete)
 	}
+	for k := 5; k < maxReaders; k++ { // until each tenant has one
+		admit(fmt.Sprint(k), nil)
+	}
+	admit("last", cluster.ErrUnavailable)
+	r.running[0].began = r.running[0].began.Add(-readerGrace)
+	admit("last", nil)
 }
