@@ -240,3 +240,13 @@ func TestUpstream(t *testing.T) {
 		}
 	}
 }
+
+func TestMachineWithoutAProxyNamesTheKey(t *testing.T) {
+	for _, resolved := range []string{"", "203.0.113.9"} {
+		w := newWorld(t, "s3:https://s3.example.test/shop", func() (net.Conn, error) { return nil, syscall.ENETUNREACH }, resolved)
+		w.Network.Upstream = Upstream{Optional: true, For: func(*url.URL) (*url.URL, error) { return nil, nil }}
+		if _, err := w.connect(t.Context(), "s3.example.test"); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "network.proxy") {
+			t.Errorf("%q: %v", resolved, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -26,7 +27,7 @@ const tunnelTimeout = 10 * time.Second
 type Upstream struct {
 	// For returns the proxy for a server, or nil. A nil function means that there is no proxy.
 	For func(server *url.URL) (*url.URL, error)
-	// Optional allows a direct connection if the proxy makes none.
+	// Optional is set if the cluster file names no proxy. A direct connection is then the fallback.
 	Optional bool
 }
 
@@ -38,7 +39,11 @@ func (p *Proxy) connect(ctx context.Context, host string) (net.Conn, error) {
 	}
 	via, err := upstream.For(&url.URL{Scheme: "https", Host: p.withPort(host)})
 	if err != nil || via == nil {
-		return p.direct(ctx, host)
+		server, err := p.direct(ctx, host)
+		if upstream.Optional && errors.Is(err, ErrUnreachable) { // `ciao join` does not copy the key
+			err = fmt.Errorf("%w; behind a proxy, an operator must set network.proxy in the cluster file of every machine", err)
+		}
+		return server, err
 	}
 	server, err := p.through(ctx, via, host)
 	if err != nil && upstream.Optional {
@@ -53,8 +58,8 @@ func (p *Proxy) withPort(host string) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(p.Address.Port)))
 }
 
-// through connects through an upstream proxy. That never gets the name of an untrusted host, which
-// it might resolve to another address than the one that was checked.
+// through connects through an upstream proxy. For an untrusted host it requests the checked IP
+// address, because the proxy might resolve the name differently.
 func (p *Proxy) through(ctx context.Context, via *url.URL, host string) (server net.Conn, err error) {
 	proxies, err := p.Network.lookup(ctx, via.Hostname())
 	if err != nil || len(proxies) == 0 {
@@ -84,7 +89,7 @@ func (p *Proxy) through(ctx context.Context, via *url.URL, host string) (server 
 	return server, err
 }
 
-// tunnel asks the proxy at one of some addresses for a connection to a host.
+// tunnel dials one of the proxy's addresses, and requests a connection to host.
 func (p *Proxy) tunnel(ctx context.Context, via *url.URL, proxies []netip.Addr, host string) (net.Conn, error) {
 	usual, known := map[string]string{"http": "80", "https": "443"}[via.Scheme]
 	port, err := strconv.ParseUint(cmp.Or(via.Port(), usual), 10, 16)
