@@ -26,10 +26,10 @@ import (
 type symptom struct {
 	cause   error
 	remedy  string
-	code    int      // since 0.17.1
+	code    int      // restic's exit code, since 0.17.1
 	phrases []string // in lower case
 	final   bool     // retrying cannot help
-	quote   bool     // the server's words may say more
+	quote   bool     // the error includes the server's message
 }
 
 // symptoms are in order of precedence.
@@ -40,7 +40,7 @@ var symptoms = []symptom{
 		remedy: "it does not speak TLS on that port; check the repository's address"},
 	{cause: proxy.ErrRefused, final: true, remedy: "the server redirects to another one; use that server's address, or the bucket's region", phrases: []string{
 		"temporary redirect", "permanent redirect", "moved permanently", "using the specified endpoint"}},
-	{cause: ErrFull, final: true, quote: true, remedy: "add space, or delete backups and run `ciao update repository NAME --purge`", phrases: []string{
+	{cause: ErrFull, final: true, quote: true, remedy: "add some space, which even deleting needs; to free more, " + purge, phrases: []string{
 		"no space left on device", "quota exceeded", "quotaexceeded", "exceeded your quota", "storage cap exceeded", "insufficient storage", "minimum free d"}},
 	{cause: ErrFailed, final: true, quote: true, remedy: "raise that limit at the provider, or try again later", phrases: []string{"cap exceeded"}},
 	{cause: ErrCredentials, final: true, quote: true, remedy: "check the keys, their permissions on the bucket, the region, and the account's limits", phrases: []string{
@@ -64,9 +64,10 @@ var symptoms = []symptom{
 const (
 	damage      = "data in the repository is missing or corrupt; use another backup"
 	otherBackup = "choose another backup"
+	purge       = "delete backups and run `ciao update repository NAME --purge`"
 
 	maxSuspects = 1000
-	shortID     = 10 // digits by which restic names a file in a request
+	shortID     = 10 // length of the file ids in restic's messages
 )
 
 var (
@@ -157,7 +158,7 @@ func (d *diagnosis) takeRequest(operation, kind, id, reason string, retried bool
 	case wanted:
 		d.suspects.snapshot = id
 	case operation == "Load" && kind == "lock" && !absent:
-		d.unreadLocks++ // in the end, 0.14 would ignore the lock, and could prune a running backup's data
+		d.unreadLocks++ // 0.14 eventually ignores such a lock, and could prune a running backup's data
 	}
 	if !retried {
 		return
@@ -187,6 +188,8 @@ func match(text string, write bool) *symptom {
 func (d *diagnosis) note(s *symptom, text string) {
 	switch {
 	case d.seen[s] != nil:
+	case s.cause == ErrFull && d.command.purgeable:
+		d.seen[s] = fmt.Errorf("%w: add space, or %s", ErrFull, purge)
 	case s.quote && !d.local():
 		d.seen[s] = fmt.Errorf("%w: %q; %s", s.cause, d.repository.excerpt(text), s.remedy)
 	default:

@@ -38,7 +38,7 @@ type Files struct {
 	// such a file takes two runs of restic.
 	Scratch string
 
-	fetched filecopy.Directory // has the last result of Find, or is empty
+	fetched filecopy.Directory // where Find restored its last result; empty if it did not
 }
 
 // Find implements filecopy.Volume.
@@ -69,9 +69,9 @@ func (f *Files) Find(ctx context.Context, name string, entry func(*tar.Header)) 
 
 func (f *Files) path(name string) string { return path.Join(f.Root, name) }
 
-// fetch tries to restore one small file, or a directory without its entries. This yields metadata
-// and content in one run, whereas `ls` must precede `dump`, and decodes all neighbouring
-// directories too. After a nil result without an error, the caller uses those two.
+// fetch tries to restore one small file, or a directory without its entries. That takes one run of
+// restic instead of two (`ls` and `dump`), and decodes no neighbouring directories. If it returns
+// nil without an error, the caller falls back to those two commands.
 func (f *Files) fetch(ctx context.Context, name string) (*tar.Header, error) {
 	if f.Scratch == "" || strings.ContainsAny(name, `\*?[`) {
 		return nil, nil

@@ -61,7 +61,8 @@ func unsaved(attribute string) bool {
 	return !utf8.ValidString(attribute) || strings.HasPrefix(attribute, "trusted.") && !strings.HasPrefix(attribute, "trusted.ciao.")
 }
 
-// privileged leaves out SELinux's label, which a node with SELinux gives to every file.
+// privileged reports whether restoring an attribute needs CAP_SYS_ADMIN. It ignores SELinux labels,
+// because the node labels every file itself.
 func privileged(attribute string) bool {
 	return strings.HasPrefix(attribute, "security.") && attribute != "security.capability" && attribute != "security.selinux"
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -136,11 +137,15 @@ var errNotDeleted = fmt.Errorf("%w: the repository still has files that restic s
 // Prune frees the space that no snapshot uses, and then verifies the repository's structure.
 func (r *Repository) Prune(ctx context.Context) error {
 	var trouble error
-	if err := r.exclusively(ctx, command{args: []string{"prune"}, trouble: &trouble}); err != nil {
+	err := r.exclusively(ctx, command{args: []string{"prune"}, trouble: &trouble})
+	if errors.Is(err, ErrFull) { // repacking needs space, so delete only the packs that are entirely unused
+		err = r.exclusively(ctx, command{args: []string{"prune", "--max-repack-size", "0"}, trouble: &trouble})
+	}
+	if err != nil {
 		return err
 	}
 	left := false // restic exits with 0 although it could not remove packs
-	err := r.exclusively(ctx, command{args: []string{"check"}, lines: func(line []byte) bool {
+	err = r.exclusively(ctx, command{args: []string{"check"}, lines: func(line []byte) bool {
 		left = left || bytes.Contains(line, []byte("additional files were found"))
 		return false
 	}})
@@ -161,6 +166,7 @@ func (r *Repository) Check(ctx context.Context, percent int) error {
 }
 
 // exclusively runs a command whose progress lines begin with the elapsed time: [0:05] 3 / 9 packs.
+// On a full disk, it retries with the reserved space.
 func (r *Repository) exclusively(ctx context.Context, c command) error {
 	last, lines := "", c.lines
 	c.access, c.lines = removes, func(line []byte) bool {
@@ -168,5 +174,10 @@ func (r *Repository) exclusively(ctx context.Context, c command) error {
 		last = string(line[bytes.IndexByte(line, ']')+1:])
 		return lines != nil && lines(line) || last != before
 	}
-	return r.run(ctx, c)
+	err := r.run(ctx, c)
+	if errors.Is(err, ErrFull) && r.releaseReserve(ctx) {
+		defer r.reserve(ctx)
+		return r.run(ctx, c)
+	}
+	return err
 }

@@ -239,6 +239,34 @@ func TestFullRepository(t *testing.T) {
 	expect(t, "read-only", r.Forget(t.Context(), []string{saved.ID}), cluster.ErrConflict)
 }
 
+func TestFullRepositoryCanBePurged(t *testing.T) {
+	require.Slow(t)
+	runner, settings := restictest.Runner(t), restictest.Directory(t)
+	var fill func(int64) func()
+	settings.Address, fill = require.Disk(t, 8<<20)
+	restictest.Initialize(t, settings.Address)
+	r, data := open(t, runner, settings), random(1<<20)
+	backUp := func(d restic.Directory) string {
+		saved, err := r.BackupDirectory(t.Context(), d, nil, nil)
+		require.NoError(t, err)
+		return saved.ID
+	}
+	mixed := tree(t, data) // its packs stay partly in use, and there is no room to repack them
+	for k := range 8 {
+		require.NoError(t, os.WriteFile(fmt.Sprint(mixed.Source, "/", k), random(128<<10), 0o600))
+	}
+	old := []string{backUp(mixed), backUp(tree(t, random(2<<20)))}
+	backUp(tree(t, data))
+	defer fill(0)()
+	if _, err := stream(t.Context(), r, data); !strings.Contains(fmt.Sprint(err), "add space, or delete backups") {
+		t.Errorf("with a reserve: %v", err)
+	}
+	require.NoError(t, r.Forget(t.Context(), old))
+	require.NoError(t, r.Prune(t.Context()))
+	backUp(tree(t, random(1<<20)))
+	require.NoError(t, r.Check(t.Context(), 100))
+}
+
 func TestDamage(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(pack string, content []byte) error{

@@ -53,6 +53,7 @@ type command struct {
 	hostname  string        // see locks.go
 	stall     time.Duration // zero is stallLimit
 	impatient bool          // fail at the first failed request, without retries
+	purgeable bool          // set by run: the repository has reserved the space that a purge needs
 
 	// input writes the standard input. It is called again if a stale lock stopped an attempt.
 	input func(context.Context, io.Writer) error
@@ -88,6 +89,7 @@ func (r *Repository) run(ctx context.Context, c command) error {
 	if err := r.admit(ctx, c.access); err != nil {
 		return err
 	}
+	c.purgeable = c.access == appends && r.reserve(ctx)
 	began := time.Now()
 	for attempts := 1; ; attempts++ {
 		err := r.investigate(ctx, r.attemptAndUnlock(ctx, c))
