@@ -204,6 +204,7 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 	}
 	both.env = loop.Env{
 		StoreSize:  db.Size,
+		Statistics: both.Controller.NodeStatistics,
 		Logger:     logger,
 		Site:       both.Controller.Site(),
 		Overcommit: e.overcommit(),

@@ -25,6 +25,8 @@ type Env struct {
 	Overcommit cluster.Overcommit
 	// StoreSize is store.DB.Size; nil does not know.
 	StoreSize func() (used, quota int64)
+	// Statistics returns a node's latest sample. If it is nil, moves ignore free disk space.
+	Statistics func(node string) (cluster.NodeStatistics, bool)
 	// Nodes may be nil. Services then neither pull images early nor save the logs of failures.
 	Nodes Nodes
 	// Tasks runs long tasks on nodes; nil if nodes cannot reach this controller.

@@ -117,7 +117,9 @@ func (s *session) open(tx store.Tx, m *cluster.Move) (err error) {
 		err = fmt.Errorf("%s has left node %s meanwhile", m.Name, nodeName(tx, m.From))
 	default:
 		if err = checkSource(tx, m.From); err == nil {
-			m.To, err = newTargets(tx, s.Overcommit, s.set, m.ID).resolve(*m)
+			t := newTargets(tx, s.Overcommit, s.set, m.ID)
+			t.statistics = s.Statistics
+			m.To, err = t.resolve(*m)
 		}
 	}
 	if err != nil {

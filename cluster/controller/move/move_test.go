@@ -303,3 +303,32 @@ func TestEvacuationKeepsItsFailedMoves(t *testing.T) {
 		t.Errorf("%v expire, and the next in %s", ids, due.Sub(now))
 	}
 }
+
+func TestChosenTargetHasDiskSpace(t *testing.T) {
+	type sample = cluster.NodeStatistics
+	tight := sample{Disk: cluster.Amount{TotalMiB: 100_000, AvailableMiB: 22_000}}
+	filling := sample{Space: cluster.Space{Volumes: map[string]cluster.DataUse{"other": {Filling: true}}}}
+	source := sample{Space: cluster.Space{Volumes: map[string]cluster.DataUse{id("data"): {UsedMiB: 20_000}}}}
+	for name, c := range map[string]struct {
+		to           string
+		first, other sample
+		changes      bool
+	}{
+		"the data would fill it": {first: tight, other: filling, changes: true},
+		"it is filling up":       {first: filling, changes: true},
+		"no other is better":     {first: tight, other: tight},
+		"the operator named it":  {to: id("n2"), first: tight},
+	} {
+		f := newFixture(t)
+		m, err := f.begin(Request{Instance: id("db"), To: c.to})
+		require.NoError(t, err)
+		samples := map[string]sample{m.From: source, id("n2"): c.other, id("n3"): c.other}
+		samples[m.To] = c.first
+		var s session
+		s.Store, s.id, s.Statistics = f.db, m.ID, func(node string) (sample, bool) { return samples[node], true }
+		opened, err := s.change(t.Context(), m, s.open)
+		if err != nil || opened.Attempt == "" || (opened.To != m.To) != c.changes {
+			t.Errorf("%s: the target was %s; got %+v, %v", name, m.To, opened, err)
+		}
+	}
+}

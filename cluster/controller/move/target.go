@@ -35,6 +35,8 @@ type targets struct {
 	needed   cluster.Resources
 	incoming map[string][]cluster.Instance // of other moves, by their target
 	promised map[string]int64              // MiB of those moves' volumes
+
+	statistics func(node string) (cluster.NodeStatistics, bool) // nil until an attempt begins
 }
 
 func newTargets(r store.Reader, overcommit cluster.Overcommit, c moveSet, move string) *targets {
@@ -79,7 +81,7 @@ func (t *targets) resolve(m cluster.Move) (string, error) {
 		return m.To, cluster.WithCause(err, cluster.CauseNoNode)
 	}
 	if m.To != "" && !slices.Contains(m.Refused, m.To) {
-		if err := t.check(m.To, true); err == nil || !m.Chosen {
+		if err := t.check(m.To, true); !m.Chosen || err == nil && t.diskPressure(m.To) == diskAmple {
 			return m.To, err
 		}
 	}
@@ -248,8 +250,8 @@ func (t *targets) choose(refused []string) (string, error) {
 	return "", state.Final(cluster.WithCause(err, cluster.CauseNoNode))
 }
 
-// rank orders suitable nodes, lowest first: by how many instances of the same services they run,
-// and then by the share of their scarcest resource that would be in use.
+// rank orders suitable nodes, lowest first: by disk pressure, by how many instances of the same
+// services they run, and then by the share of their scarcest resource that would be in use.
 func (t *targets) rank(n cluster.Node) []float64 {
 	peers := 0
 	for _, other := range slices.AppendSeq(slices.Clone(t.incoming[n.ID]), state.Instances.By(t.r, state.ByNode, n.ID)) {
@@ -262,7 +264,41 @@ func (t *targets) rank(n cluster.Node) []float64 {
 	for _, v := range slices.AppendSeq(slices.Clone(t.set.volumes), state.Volumes.By(t.r, state.ByNode, n.ID)) {
 		taken.DiskMiB += v.SizeMiB
 	}
-	return []float64{float64(peers), max(share(taken.MemoryMiB, limit.MemoryMiB), share(taken.CPU, limit.CPU), share(taken.DiskMiB, limit.DiskMiB))}
+	return []float64{t.diskPressure(n.ID), float64(peers), max(share(taken.MemoryMiB, limit.MemoryMiB), share(taken.CPU, limit.CPU), share(taken.DiskMiB, limit.DiskMiB))}
+}
+
+// Levels of disk pressure.
+const (
+	diskAmple   = iota // or not measured
+	diskFilling        // the node's tenants are being warned
+	diskShort          // after the move, the node would be short of space, and might stop instances
+)
+
+// diskPressure rates a target by its latest sample.
+func (t *targets) diskPressure(node string) float64 {
+	if t.statistics == nil {
+		return diskAmple
+	}
+	source, _ := t.statistics(t.set.from)
+	target, _ := t.statistics(node)
+	free := target.Disk.AvailableMiB
+	for _, v := range t.set.volumes {
+		free -= source.Space.Volumes[v.ID].UsedMiB
+	}
+	for _, i := range t.set.instances {
+		free -= source.Space.Instances[i.ID].CopiedMiB
+	}
+	if total := target.Disk.TotalMiB; total > 0 && free < min(total/6, 4<<10) { // as in launcher/space
+		return diskShort
+	}
+	for _, uses := range []map[string]cluster.DataUse{target.Space.Volumes, target.Space.Instances} {
+		for _, use := range uses {
+			if use.Filling { // it may be on another disk than the sampled one
+				return diskFilling
+			}
+		}
+	}
+	return diskAmple
 }
 
 func share[T ~int64](taken, limit T) float64 {
