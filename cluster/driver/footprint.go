@@ -9,7 +9,7 @@ type Footprint struct {
 
 	Directories []string // its VOLUME directories
 	Layer       []string // its writable layer, and the directory of its log
-	LayerBytes  int64    // the engine's figure for a layer whose directory is unknown
+	LayerBytes  int64    // the engine's figure for a layer whose directory is unknown; -1 on failure
 	Files       []string // single files that are mounted writable
 	// Deleted has the sizes of the deleted files that it keeps open, by their paths inside it.
 	Deleted map[string]int64

@@ -66,13 +66,13 @@ func (l *Launcher) noteVolumeSize(grown payload.Volume) {
 				}
 			}
 			o.needs(o.record)
-			_ = l.records.save(&o.record, true) // after a failure, a controller corrects the next launcher
+			_ = l.records.save(&o.record, true) // if this fails, a controller resends the size after a restart
 		}}})
 	}
 }
 
-// addSpace adds the last measurement to a sample. The sizes are the present ones, also of volumes
-// that are not measured yet, so that a controller can correct them before they matter.
+// addSpace adds the last measurement to a sample. It includes the declared size of each attached
+// volume, even if unmeasured, so that a controller corrects a stale size before it causes a stop.
 func (l *Launcher) addSpace(sample *cluster.NodeStatistics) {
 	if sample.Space = l.space.Report(); sample.Space.Volumes == nil {
 		return

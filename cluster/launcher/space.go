@@ -117,7 +117,7 @@ func (h spaceHost) localVolumes(ctx context.Context) map[string]*space.Data {
 	return volumes
 }
 
-// footprints locates containers, by instance.
+// footprints locates containers, by instance. It omits those whose layer could not be measured.
 func (h spaceHost) footprints(ctx context.Context, deleted bool) map[string]driver.Footprint {
 	if len(h.engineDisks(ctx)) == 0 {
 		return nil
@@ -134,7 +134,7 @@ func (h spaceHost) footprints(ctx context.Context, deleted bool) map[string]driv
 	}
 	byInstance := map[string]driver.Footprint{}
 	for _, f := range found {
-		if !byInstance[f.Instance].Running {
+		if f.LayerBytes >= 0 && !byInstance[f.Instance].Running {
 			byInstance[f.Instance] = f
 		}
 	}
@@ -151,7 +151,7 @@ func (h spaceHost) ownParts(ctx context.Context, r resident, f driver.Footprint)
 		return parts
 	}
 	if r.Kind == cluster.KindContainer && f.Container == "" {
-		return nil // the rest would look like growth when it is found
+		return nil // after a partial measurement, the next complete one would look like growth
 	}
 	for _, path := range f.Layer {
 		parts = append(parts, space.Part{Path: path})

@@ -57,6 +57,8 @@ func (d *Driver) Footprints(ctx context.Context, wanted func(tenant string) bool
 			f.Layer = append(f.Layer, layer.(string))
 		} else if sized, _, err := d.engine().ContainerInspectWithRaw(ctx, c.ID, true); err == nil && sized.SizeRw != nil {
 			f.LayerBytes = *sized.SizeRw // other storage drivers, or containerd's store while it is not mounted
+		} else {
+			f.LayerBytes = -1
 		}
 		if deleted {
 			f.Deleted = deletedFiles(processes()[c.ID])
@@ -146,11 +148,11 @@ func deletedFiles(processes []string) map[string]int64 {
 			var disk unix.Statfs_t
 			target, _ := os.Readlink(link) // it may have been closed
 			name, deleted := strings.CutSuffix(target, " (deleted)")
-			if !deleted || unix.Stat(link, &file) != nil {
+			if !deleted || unix.Stat(link, &file) != nil || file.Nlink > 0 { // a walk finds its other names
 				continue
 			}
-			// Files in memory count against the container's memory limit.
-			if id := [2]uint64{file.Dev, file.Ino}; !seen[id] && unix.Statfs(link, &disk) == nil && disk.Type != unix.TMPFS_MAGIC {
+			// Shared memory and huge pages look like deleted files, but take no disk space.
+			if id := [2]uint64{file.Dev, file.Ino}; !seen[id] && unix.Statfs(link, &disk) == nil && disk.Type != unix.TMPFS_MAGIC && uint32(disk.Type) != unix.HUGETLBFS_MAGIC {
 				seen[id] = true
 				sizes[name] += file.Blocks * 512
 			}

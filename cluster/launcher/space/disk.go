@@ -19,7 +19,7 @@ func diskAt(path string) disk {
 	return disk(s)
 }
 
-// room is the free space. If a smaller share of the inodes is free, it is that share of the disk.
+// room is the free space, or the disk's size times its fraction of free inodes if that is less.
 func (d disk) room() int64 {
 	if d.Inodes == 0 {
 		return d.Free
@@ -38,7 +38,7 @@ func (d disk) short() bool { return d.room() < d.reserve() }
 // allowance is how much a tenant's outgrown data may grow while the disk is short of space.
 func (d disk) allowance() int64 { return max(d.room(), d.reserve()/4) / 16 }
 
-// step is the change of room that makes a survey due early.
+// step is how much the room must change to trigger an early survey.
 func (d disk) step() int64 { return max((d.room()-d.reserve())/2, d.reserve()/64) }
 
 // Short reports whether the disk of a path is short of space.

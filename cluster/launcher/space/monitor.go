@@ -6,7 +6,6 @@ package space
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +18,7 @@ import (
 type Data struct {
 	ID, Name string
 	Volume   bool
-	Tenant   string // empty for a volume that no instance has
+	Tenant   string // empty for a detached volume
 	SizeMiB  int64  // as declared
 	Bounded  bool   // it is a VM's disk, which cannot outgrow its size
 	Writers  []Writer
@@ -35,8 +34,8 @@ type Writer struct {
 // Part is a file or a tree on one disk.
 type Part struct {
 	Path   string
-	Copied bool  // by backups
-	Hidden int64 // more bytes on its disk, which a walk does not find
+	Copied bool  // backups include it
+	Hidden int64 // bytes that walking Path does not find, such as deleted files that are open
 }
 
 // Node is what a monitor needs of its launcher.
@@ -147,7 +146,7 @@ func (m *Monitor) measure(ctx context.Context) *survey {
 }
 
 func sizeOf(ctx context.Context, paths ...string) int64 {
-	bytes, _ := usage.Occupied(ctx, paths...) // files that no path can name do not count
+	bytes, _ := usage.Occupied(ctx, paths...) // files below usage.MaxDepth are not counted
 	return bytes
 }
 
@@ -167,8 +166,8 @@ func (m *Monitor) last() survey {
 	return *m.latest.Load()
 }
 
-// stagingRoom returns the MiB that a backup could get on the volumes' disk, for which it would
-// erase earlier copies and deleted data. It returns nil if all data fits easily.
+// stagingRoom returns the MiB available for a backup's staging copy, including the space of earlier
+// copies and deleted data, which it may erase. It returns nil if all data fits easily.
 func (m *Monitor) stagingRoom(ctx context.Context, f *finding, copied int64) *int64 {
 	room := f.Free - usage.Reserve(f.Size)
 	if room >= 2*copied || sharesBlocks(f.Path) {
@@ -202,12 +201,12 @@ func (m *Monitor) relieve(ctx context.Context, s *survey) {
 	}
 }
 
-// Protects reports whether erasing a tenant's deleted data would make room for another tenant's
-// excess. It assumes so until a survey has seen the shortage.
+// Protects reports whether a tenant's deleted data must be kept, because another tenant is causing
+// the disk's shortage. Until a survey has examined a shortage, all tenants are protected.
 func (m *Monitor) Protects(disk, tenant string) bool {
 	f := m.last().disks[usage.Device(disk)]
 	if f == nil || !f.short() {
 		return Short(disk)
 	}
-	return len(f.suspects) > 0 && !slices.Contains(f.suspects, tenant)
+	return f.protects(tenant)
 }

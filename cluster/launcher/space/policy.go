@@ -30,7 +30,7 @@ type finding struct {
 	suspects []string
 }
 
-// compare completes a finding, given the previous one of its disk, which may be nil.
+// compare computes growth and suspects from the disk's previous finding, which may be nil.
 func (f *finding) compare(previous *finding) {
 	if !f.short() {
 		return
@@ -54,15 +54,27 @@ func (f *finding) compare(previous *finding) {
 	}
 }
 
+// overrunOf returns the total overrun of a tenant's data, and the largest single one.
+func (f *finding) overrunOf(tenant string) (sum, most int64) {
+	for _, p := range f.pieces {
+		if p.Tenant == tenant {
+			sum, most = sum+p.overrun(), max(most, p.overrun())
+		}
+	}
+	return sum, most
+}
+
+// protects reports whether another tenant is a suspect, and this one is not filling the disk too.
+func (f *finding) protects(tenant string) bool {
+	sum, _ := f.overrunOf(tenant)
+	filling := sum > f.allowance() && slices.Contains(f.suspects, tenant)
+	return !filling && slices.ContainsFunc(f.suspects, func(other string) bool { return other != tenant })
+}
+
 // culprit returns the data whose writers must stop, or nil. sizeOf measures deleted data.
 func (f *finding) culprit(sizeOf func(directories []string) int64) (worst *piece) {
 	for _, tenant := range f.suspects {
-		var sum, most int64
-		for _, p := range f.pieces {
-			if p.Tenant == tenant {
-				sum, most = sum+p.overrun(), max(most, p.overrun())
-			}
-		}
+		sum, most := f.overrunOf(tenant)
 		// If the tenant's own deleted data covers the shortage, the trash erases that in time.
 		if sum <= f.allowance() || !f.sharedBeyond(tenant) || f.room()+sizeOf(f.deleted[tenant]) >= f.reserve() {
 			continue

@@ -53,3 +53,13 @@ func TestCulprit(t *testing.T) {
 		})
 	}
 }
+
+func TestOldExcessDoesNotExposeDeletedData(t *testing.T) {
+	f := &finding{disk: disk{Size: 200 * gib, Free: gib}, pieces: map[string]*piece{
+		"log": {Data: &Data{Tenant: "green"}, used: 9 * gib, grown: 3 * gib},
+		"db":  {Data: &Data{Tenant: "blue", SizeMiB: 1024}, used: 5 * gib, grown: mib},
+	}}
+	if f.compare(nil); !f.protects("blue") || f.protects("green") {
+		t.Errorf("it protects the neighbour: %t, and the writer: %t", f.protects("blue"), f.protects("green"))
+	}
+}
