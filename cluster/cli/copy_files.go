@@ -91,8 +91,8 @@ func storedFiles(ctx context.Context, c *client.Client, from client.Stored, dire
 	}
 }
 
-// readsStored reports whether the source of `ciao cp` is in a snapshot or backup. An upload of a
-// local file with such a name remains one.
+// readsStored reports whether the source of `ciao cp` is in a snapshot or backup. If the
+// destination is an instance, an existing local file of that name takes precedence.
 func readsStored(source, destination string) bool {
 	_, _, ok := splitStored(source)
 	if instance, _ := splitRemote(destination, runtime.GOOS); !ok || instance == "" {

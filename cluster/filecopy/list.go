@@ -45,13 +45,13 @@ func (m Mounts) common() (directory string) {
 	return directory
 }
 
-// maxName is the limit of Linux. Only a forged backup has longer names.
+// maxName is NAME_MAX on Linux. Longer file names, which only a forged backup has, are truncated.
 const maxName = 255
 
 func entryOf(name string, h *tar.Header) cluster.FileEntry {
 	// The conversion replaces invalid bytes as JSON does, so that the cursor survives the API.
 	entry := cluster.FileEntry{Name: string([]rune(clip.Runes(path.Base(name), maxName))), Type: cluster.FileSpecial, Mode: fmt.Sprintf("%03o", h.Mode)}
-	if at := h.ModTime.UTC(); at.Year() >= 0 && at.Year() <= 9999 { // the range of JSON
+	if at := h.ModTime.UTC(); at.Year() >= 0 && at.Year() <= 9999 { // other years cannot be encoded in JSON
 		entry.Modified = at
 	}
 	switch h.Typeflag {

@@ -13,8 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Mounts is a file system that consists only of volumes, by the clean, absolute paths at which an
-// instance had them. Symbolic links are resolved in it, so they cannot lead anywhere else.
+// Mounts is a file system made of an instance's volumes, keyed by their clean, absolute mount
+// points. Symbolic links are resolved within it, so they cannot reach the node's files.
 type Mounts map[string]Mount
 
 // Mount is a volume, or a part of one.
@@ -23,7 +23,7 @@ type Mount struct {
 	Root string // the name in the volume that appears at the mount point
 }
 
-// maxLinks is low, because each step in a backup runs restic.
+// maxLinks limits the symbolic links in a path. It is low because, in a backup, each runs restic.
 const maxLinks = 16
 
 // Within reports whether a clean, absolute name is the directory or below it.

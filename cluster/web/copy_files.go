@@ -30,8 +30,8 @@ func (s *Site) fileRoutes() {
 	}
 }
 
-// readsCopy serves a request for the files of a snapshot or backup. Not even its error page is
-// live, because each attempt occupies a node, and is recorded in the audit log.
+// readsCopy serves a request for the files of a snapshot or backup. Its pages never refresh
+// themselves, even after an error, because each read loads a node and adds to the audit log.
 func (s *Site) readsCopy(kind string, serve func(*request, dataCopy) error) http.Handler {
 	return s.handler(func(r *request) error {
 		if live.Requested(r.Request) { // by the page that was shown while the controller was away
