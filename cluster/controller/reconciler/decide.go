@@ -369,6 +369,8 @@ func (d decider) deleting() decision {
 		return next.before(until)
 	case d.i.Reason != reason:
 		return d.mark(cluster.Deleting, reason)
+	case next.action == mark: // the two reasons would keep replacing each other
+		return decision{}
 	}
 	return next
 }

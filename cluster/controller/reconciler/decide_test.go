@@ -37,6 +37,8 @@ func TestDecide(t *testing.T) {
 	cnci.Kind = cluster.KindCNCI
 	graceful := instance(cluster.Stopping, stopped, node)
 	graceful.Spec.StopGrace = cluster.Duration(30 * time.Second)
+	postponed := instance(cluster.Deleting, deleted, node)
+	postponed.Reason = "node " + node + " is not connected; the instance is deleted when the node is back"
 	freshCNCI := cnci
 	freshCNCI.Changed = ago(time.Second)
 	tomorrowsCNCI := cnci
@@ -123,6 +125,7 @@ func TestDecide(t *testing.T) {
 		{name: "delete accepted", i: instance(cluster.Deleting, deleted, node), m: heard(sent(withdraw, 6*time.Second, 1), ago(5*time.Second)), s: up, wake: in(10 * time.Second)},
 		{name: "delete lost", i: instance(cluster.Deleting, deleted, node), m: gone(sent(withdraw, 5*time.Second, 1)), s: up, action: withdraw},
 		{name: "delete lost just now", i: instance(cluster.Deleting, deleted, node), m: gone(sent(withdraw, 4*time.Second, 1)), s: up, wake: in(time.Second)},
+		{name: "delete, node never heard of", i: postponed, m: sent(withdraw, time.Minute, 1), s: surroundings{linked: true, lost: ago(time.Minute), asks: 3}},
 		{name: "delete, node lost", i: instance(cluster.Deleting, deleted, node), s: lost, wake: in(20 * time.Second)},
 		{name: "delete, node lost for long", i: instance(cluster.Deleting, deleted, node), s: longLost, action: mark, state: cluster.Deleting, reason: "when the node is back"},
 	}
