@@ -59,3 +59,15 @@ func TestEvacuateWithDataWaitsForVolumes(t *testing.T) {
 	place("node-2")
 	works(t, strings.Fields(evacuate)...)
 }
+
+func TestOnlyAStartByNameGivesLostDataUp(t *testing.T) {
+	parallel(t)
+	a := apiservertest.NewStill(t)
+	become(t, a)
+	a.AddHeldInstance("db")
+	refuses(t, 4, strings.Fields("restart instance db"), "its data was lost")
+	refuses(t, 4, strings.Fields("start instance --label name=db"), "its data was lost")
+	if got := works(t, "start", "instance", "db", "-f", "{{.desired}}"); got != "active\n" {
+		t.Errorf("it should be %s", got)
+	}
+}

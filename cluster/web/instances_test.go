@@ -79,6 +79,15 @@ func TestRestartStartsAnotherGeneration(t *testing.T) {
 	}
 }
 
+func TestButtonsDoNotStartAnInstanceWithoutItsLostData(t *testing.T) {
+	t.Parallel()
+	c := webtest.NewStill(t)
+	id := c.AddHeldInstance("db")
+	for _, verb := range []string{"start", "restart"} {
+		c.AsOwner(apiservertest.Blue).Post("/t/blue/instances", "do", verb, "id", id).Expect(t, http.StatusConflict, "its data was lost")
+	}
+}
+
 func TestWhyItIsNotRunning(t *testing.T) {
 	t.Parallel()
 	blue := webtest.New(t).Fill().AsOwner(apiservertest.Blue)

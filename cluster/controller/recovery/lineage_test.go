@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -96,5 +97,25 @@ func TestRollbackToANamesakeNeverSharesALineage(t *testing.T) {
 		if got := state.Volumes.Peek(w.db.Latest(), v.ID).LineageID(); got == v.ID || (got == old.ID) == survives {
 			t.Errorf("survives %v: the lineage is %s, and the copy's %s", survives, got, old.ID)
 		}
+	}
+}
+
+func TestRestoreWarnsOfSecretsThatChangedAfterItsBackup(t *testing.T) {
+	w := newWorld(t)
+	db := w.instance("db", withImageVolume, func(i *cluster.Instance) { i.Spec.Secrets = []string{"earlier", "later"} })
+	b := w.backUp(2, &db, []cluster.Volume{w.volume("data", db.ID)})
+	for name, after := range map[string]time.Duration{"earlier": -time.Hour, "later": time.Hour, "unused": time.Hour} {
+		w.update(func(tx store.Tx) error {
+			return state.Secrets.Put(tx, cluster.Secret{ID: uuid.NewString(), Tenant: w.tenant, Name: name, Version: 2, Changed: b.Taken.Add(after)})
+		})
+	}
+	var got []string
+	for _, id := range w.abandon(true).Restores {
+		got = append(got, state.Restores.Peek(w.db.Latest(), id).Warnings...)
+	}
+	got = slices.DeleteFunc(got, func(warning string) bool { return !strings.HasPrefix(warning, "secret ") })
+	const want = "secret later has changed since backup at-2, so the restored data may still expect its old value"
+	if !slices.Equal(got, []string{want, want}) {
+		t.Errorf("the restores of the instance and of its volume warn: %q", got)
 	}
 }
