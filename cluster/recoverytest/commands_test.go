@@ -78,7 +78,7 @@ func (w *world) run(line string) error {
 	case "rollback":
 		return w.rollBack(ctx, c)
 	case "move":
-		return second(w.operator.ForTenant(w.tenant).CreateMove(ctx, api.NewMove{Instance: c.value("--instance"), Volume: c.value("--volume")}))
+		return second(w.operator.ForTenant(w.tenant).CreateMove(ctx, api.NewMove{Instance: c.value("--instance"), Volume: c.value("--volume"), To: c.value("--to")}))
 	case "evacuate":
 		return w.evacuate(ctx, c)
 	case "uncordon":
@@ -100,6 +100,8 @@ func (w *world) change(ctx context.Context, c command) error {
 		return second(user.StopInstance(ctx, name))
 	case "start instance":
 		return w.givingUp(func() error { return second(user.StartInstance(ctx, name)) }, name)
+	case "restart instance":
+		return second(user.RestartInstance(ctx, name))
 	case "delete instance":
 		return w.givingUp(func() error { return second(user.DeleteInstance(ctx, name)) }, name)
 	case "delete volume":
@@ -140,7 +142,8 @@ func (w *world) pick(ref string, qualifies func(*dataCopy) bool) *dataCopy {
 	}
 	s, _ := state.Snapshots.Find(w.Latest(), w.tenant, strings.TrimPrefix(ref, "snapshot/"))
 	b, _ := state.Backups.Find(w.Latest(), w.tenant, strings.TrimPrefix(ref, "backup/"))
-	return cmp.Or(w.oracle.copy(cmp.Or(s.ID, b.ID)), &dataCopy{id: "none"})
+	deleted, _ := state.DeletedBackups.Find(w.Latest(), w.tenant, ref)
+	return cmp.Or(w.oracle.copy(cmp.Or(s.ID, b.ID, deleted.ID)), &dataCopy{id: "none"})
 }
 
 // find returns the id and the node of a volume or an instance.

@@ -18,6 +18,7 @@ import (
 
 func TestKnownSequences(t *testing.T) {
 	const lose = "kill shop-db-1; evacuate --lost"
+	const takeReturned = "move --instance shop-db-1 --to node-1 !; undelete volume shop-data --replace !; undelete instance shop-db-1 --replace !; compose up !"
 	f := newFront(t)
 	for name, sequence := range map[string]string{
 		"down and up keep a lost VOLUME held": "compose up !; backup; " + lose + "; compose up; compose down; compose up; follow refusal !; compose up !",
@@ -36,9 +37,13 @@ func TestKnownSequences(t *testing.T) {
 
 		"a rollback that loses its node starts nothing empty": "compose up !; backup; rollback instance shop-db-1 --to latest &0; " + lose,
 		"a rollback that loses its node is recovered":         "edit cover; compose up !; backup; rollback volume shop-cover --to latest &0; " + lose + " --restore; compose up !",
-		"nothing starts with a lost volume":                   "compose up !; backup; edit logs; compose up !; " + lose + " --restore; days 1; return; uncordon; follow reason !; compose up !",
+		"nothing starts with a lost volume":                   "compose up !; backup; edit logs; compose up !; " + lose + " --restore; days 1; return; uncordon; status undelete instance shop-db-1 --replace !; follow reason !; compose up !",
 		"a volume returns after the others were restored": "edit data; compose up !; backup; edit logs; compose up !; " + lose +
-			" --restore; days 1; return; uncordon; follow reason; edit logs; compose up --force !",
+			" --restore; days 1; return; uncordon; follow reason !; " + takeReturned,
+		"returned data replaces a restored VOLUME and volume": "edit data; compose up !; backup; " + lose + " --restore !; return; uncordon; " +
+			"undelete volume shop-data --replace; follow refusal !; " + takeReturned,
+		"status recommends a deleted backup of a volume": "edit cover; compose up !; backup; delete backup #1 !; " + lose + "; follow status !; follow status !; compose up !",
+		"status recommends a deleted backup of a VOLUME": "compose up !; backup; " + lose + "; delete backup #1 !; follow status !; follow status !; compose up !",
 		"an earlier --force discards no restored data": "edit sidecar; compose up !; backup; edit logs; compose up --force !; " + lose +
 			" --restore; return; uncordon",
 		"up recommends no deleted backup":     "compose up !; backup; " + lose + "; delete backup #1 !; compose up; follow refusal",

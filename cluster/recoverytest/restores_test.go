@@ -137,8 +137,8 @@ func (o *oracle) gotBack(h holder, from *dataCopy) bool {
 	})
 }
 
-// checkLatest requires that a holder has got its own data back, from a copy at least as new as
-// the given one, if there is one.
+// checkLatest requires that a holder was restored with its own data, from a copy that is no older
+// than newest. A nil newest accepts any copy.
 func (o *oracle) checkLatest(h holder, newest *dataCopy) {
 	for _, from := range o.restored {
 		if from != nil && o.gotBack(h, from) && (newest == nil || !from.taken.Before(newest.taken)) {

@@ -16,6 +16,7 @@ type Copies struct {
 	Returned *cluster.Deletion // its node has returned with it
 	Backup   string            // the title of the backup that recovery would use
 	Mixed    bool              // it has backups, but none together with its instance's other data
+	Deleted  string            // the name of its newest backup that can be undeleted
 }
 
 // Recovery returns the step that gets the most of a volume's or instance's lost data back.
@@ -31,6 +32,8 @@ func Recovery(noun, name string, copies Copies) cluster.NextStep {
 		next.Advice, next.Command = "No backup has all of the data from one instant; choose backups, and roll back to them by name", "ciao list backups"
 	case copies.Backup != "":
 		next.Advice, next.Command = "Restore it from "+copies.Backup, fmt.Sprintf("ciao rollback %s %s --to latest", noun, name)
+	case copies.Deleted != "":
+		next.Advice, next.Command = "Its backups were deleted; undelete the newest, and roll back to it", "ciao undelete backup "+copies.Deleted
 	}
 	return next
 }

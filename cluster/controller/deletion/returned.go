@@ -2,6 +2,7 @@ package deletion
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -60,6 +61,17 @@ func followData(tx store.Tx, v *cluster.Volume, node string) (err error) {
 	}
 	v.Node = ""
 	return err
+}
+
+// usedElsewhere refuses to replace an attached volume with data that is on another node. If its
+// instance has data of its own, `compose down` only stops that, so it has to move instead.
+func usedElsewhere(r store.Reader, v cluster.Volume, node string) error {
+	i, _ := state.PeekInstance(r, v.Instance)
+	remedy := "detach the volume, or delete its service (`ciao compose down` keeps volumes)"
+	if n, err := state.Nodes.Get(r, node); err == nil && i.Service != "" && state.DataAtStake(i) != "" && !v.Shared() {
+		remedy = fmt.Sprintf("run `ciao stop instance %s`, have an operator run `ciao move --instance %[1]s --to %s`", i.Name, state.NodeName(n))
+	}
+	return state.Conflictf("instance %s uses volume %s, and the deleted data is not on its node; %s, and try again", state.InstanceName(r, v.Instance), v.Name, remedy)
 }
 
 func hasFailedRestore(r store.Reader, v cluster.Volume) bool {

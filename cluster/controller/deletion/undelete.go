@@ -175,8 +175,7 @@ func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error
 	case err != nil:
 		return err
 	case v.Instance != "" && (v.Shared() || v.Node != "" && v.Node != result.Deletion.Node):
-		return state.Conflictf("instance %s uses volume %s, and the deleted data is not on its node; "+
-			"detach the volume, or delete its service (`ciao compose down` keeps volumes), and try again", state.InstanceName(u.tx, v.Instance), v.Name)
+		return usedElsewhere(u.tx, v, result.Deletion.Node)
 	case v.Instance != "":
 		result.ID = v.ID
 		result.Restore, err = subject.Rollback(u.tx, subject.VolumeTarget(v), subject.FromDeletion(result.Deletion), subject.RollbackOptions{})

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -122,7 +123,9 @@ func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Del
 func reunion(view store.Reader, i cluster.Instance) string {
 	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
 		if v.Stays() && !v.Ephemeral && v.Node == i.Node {
-			return "volume " + state.VolumeName(v) + " was restored on another, so remove the mount of the returned one (--force keeps the volume); `ciao list deletions` shows the rest of that node's data"
+			returned, _ := state.Nodes.Get(view, i.LeftData.Node)
+			return fmt.Sprintf("its other data was restored elsewhere, so run `ciao stop instance %s`, have an operator run `ciao move --instance %[1]s --to %s`, "+
+				"and undelete that node's newer data with --replace (see `ciao list deletions`)", i.Name, state.NodeName(returned))
 		}
 	}
 	return "`ciao undelete instance " + i.Name + " --replace` brings back the rest of that node's data"

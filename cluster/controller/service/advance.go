@@ -88,9 +88,20 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 func membersOf(r store.Reader, service cluster.Service) (members []member) {
 	home := state.HomeOf(r, service)
 	for i := range state.Instances.By(r, state.ByService, service.ID) {
-		members = append(members, member{Instance: i, misplaced: home != "" && i.Node != "" && i.Node != home, carries: canTakeNewRoot(r, i)})
+		members = append(members, member{Instance: i, misplaced: misplaced(r, i, home), carries: canTakeNewRoot(r, i)})
 	}
 	return members
+}
+
+// misplaced reports whether an instance must be replaced to get volumes that are on the node home.
+// If it already has one of them, a lost node has returned with that, and the instance waits for its
+// user to choose between the returned and the restored data.
+func misplaced(r store.Reader, i cluster.Instance, home string) bool {
+	if home == "" || i.Node == "" || i.Node == home {
+		return false
+	}
+	return i.LeftData == nil || i.LeftData.Node != home ||
+		!slices.ContainsFunc(state.MountsOf(r, i.ID), func(m state.Mount) bool { return m.Volume.Stays() && m.Volume.Node == home })
 }
 
 // locatedRoster reads a service's instances, and notes whose nodes are away.

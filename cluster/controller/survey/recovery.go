@@ -12,7 +12,19 @@ import (
 // recoveryOfVolume returns the way to get a lost volume back.
 func (s Survey) recoveryOfVolume(v cluster.Volume) cluster.NextStep {
 	c, err := subject.Backups{Store: s.Store}.OfVolume(v)
-	return attention.Recovery("volume", state.VolumeName(v), attention.Copies{Backup: c.Title, Mixed: errors.Is(err, cluster.ErrConflict)})
+	copies := attention.Copies{Backup: c.Title, Mixed: errors.Is(err, cluster.ErrConflict), Deleted: s.deletedBackupOf(v.Tenant, v.LineageID())}
+	return attention.Recovery("volume", state.VolumeName(v), copies)
+}
+
+// deletedBackupOf names the newest intact backup of a lineage that can be undeleted, if any.
+func (s Survey) deletedBackupOf(tenant, lineage string) string {
+	var newest cluster.Backup
+	for b := range state.DeletedBackups.By(s.Store, state.ByLineage, state.LineageKey(tenant, lineage)) {
+		if b.State == cluster.CopyDeleted && b.Reason == "" && b.Taken.After(newest.Taken) {
+			newest = b
+		}
+	}
+	return newest.Name
 }
 
 // recoveryOfInstance returns the first step to get an instance's lost data back.
@@ -23,7 +35,7 @@ func (s Survey) recoveryOfInstance(i cluster.Instance) cluster.NextStep {
 		}
 	}
 	c, err := subject.Backups{Store: s.Store}.OfOwnData(i)
-	copies := attention.Copies{Backup: c.Title, Mixed: errors.Is(err, cluster.ErrConflict)}
+	copies := attention.Copies{Backup: c.Title, Mixed: errors.Is(err, cluster.ErrConflict), Deleted: s.deletedBackupOf(i.Tenant, i.OwnLineage(cluster.Part{}))}
 	for d := range state.Deletions.By(s.Store, state.ByOriginal, i.ID) {
 		if d.Superseded && i.LeftData != nil && i.LeftData.Node == d.Node && !s.isMissing(d.Node) {
 			copies.Returned = &d
