@@ -25,7 +25,8 @@ input or output. The source is copied into the destination if that is a director
 gets its name. DIRECTORY/. copies a directory's content. Files that are copied into an instance
 belong to its user. Write ./NAME for a local file with a colon in its name.
 
-The source can also be snapshot/NAME:PATH or backup/NAME:PATH, with any of these destinations.`,
+The source can also be snapshot/NAME:PATH or backup/NAME:PATH, with any of these destinations. In
+a container, those files keep their owners.`,
 		BashComplete: s.completeRemotePath,
 		Flags: []cli.Flag{
 			followLinkFlag(&follow),

@@ -76,6 +76,9 @@ func (r *Reader) next() (*tar.Header, error) {
 			return nil, err
 		}
 		safe := &tar.Header{Typeflag: h.Typeflag, Mode: h.Mode & 0o777, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}
+		if HasSavedOwner(h) {
+			safe.PAXRecords = savedOwner
+		}
 		if safe.Name, err = local(h.Name); err != nil {
 			return nil, err
 		}

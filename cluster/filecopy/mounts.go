@@ -139,7 +139,7 @@ func (m Mounts) Pack(ctx context.Context, w io.Writer, source string, follow boo
 	}
 	return writeArchive(w, skipped, func(add Visit) error {
 		renamed := func(h tar.Header, content io.Reader) error {
-			h.Name = rebase(h.Name, top.name, Name(source))
+			h.Name, h.PAXRecords = rebase(h.Name, top.name, Name(source)), savedOwner
 			return add(h, content)
 		}
 		if err := m.walk(ctx, *top, renamed); err != nil {

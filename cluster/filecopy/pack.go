@@ -36,7 +36,12 @@ func Pack(w io.Writer, source string, follow bool, skipped func(name string)) er
 	if err != nil {
 		return err
 	}
-	return writeArchive(w, skipped, func(add Visit) error { return add.walk(source, top) })
+	return writeArchive(w, skipped, func(add Visit) error {
+		return Visit(func(h tar.Header, content io.Reader) error {
+			h.Uid, h.Gid = 0, 0 // this machine's users mean nothing elsewhere
+			return add(h, content)
+		}).walk(source, top)
+	})
 }
 
 // Visit receives a file, with its content if it is a regular one. It returns io.EOF if the content
@@ -78,9 +83,9 @@ func describe(file, name string) (*tar.Header, error) {
 	return headerOf(file, name, info)
 }
 
-// headerOf does not use tar.FileInfoHeader, which would read the /etc/passwd of an instance.
 func headerOf(file, name string, info fs.FileInfo) (h *tar.Header, err error) {
 	h = &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
+	h.Uid, h.Gid = ownerOf(info)
 	if runtime.GOOS == "windows" { // where all files seem writable by everybody
 		h.Mode &^= 0o022
 	}

@@ -115,13 +115,14 @@ func (f *Files) list(ctx context.Context, take func(*tar.Header) error, args ...
 			var node struct {
 				Path, Type string
 				Size       int64
+				UID, GID   int
 				Mode       fs.FileMode
 				Mtime      time.Time
 			}
 			if json.Unmarshal(lines.Bytes(), &node) != nil {
 				return cmp.Or(lines.Err(), errUnreadable)
 			}
-			h := &tar.Header{Typeflag: tar.TypeFifo, Mode: int64(node.Mode.Perm()), ModTime: node.Mtime}
+			h := &tar.Header{Typeflag: tar.TypeFifo, Mode: int64(node.Mode.Perm()), Uid: node.UID, Gid: node.GID, ModTime: node.Mtime}
 			switch node.Type {
 			case "": // the snapshot itself
 				continue
@@ -209,7 +210,7 @@ func (f *Files) walkDirectory(ctx context.Context, top tar.Header, visit filecop
 			} else if err != nil {
 				return err
 			}
-			h.Name, h.Uid, h.Gid = f.name(h.Name), 0, 0 // like all other sources of filecopy
+			h.Name = f.name(h.Name)
 			if !filecopy.Within(h.Name, top.Name) {
 				return errUnreadable
 			}

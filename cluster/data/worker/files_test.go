@@ -3,6 +3,7 @@ package worker
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
+// plantedOwner is the owner of planted files, which is never root.
+var plantedOwner = cmp.Or(os.Getuid(), 77)
+
 // plant creates FILE=TEXT, LINK>TARGET and PIPE in a directory.
 func plant(t *testing.T, directory, entries string) {
 	for entry := range strings.FieldsSeq(entries) {
@@ -32,6 +36,7 @@ func plant(t *testing.T, directory, entries string) {
 		switch {
 		case regular:
 			require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
+			require.NoError(t, os.Chown(name, plantedOwner, -1))
 		case link:
 			require.NoError(t, os.Symlink(target, name))
 		default:
@@ -49,8 +54,8 @@ func planted(t *testing.T, archive io.Reader) (entries []string, err error) {
 	err = tree.Rewrite(io.Discard, func(h *tar.Header) (bool, error) {
 		text, err := io.ReadAll(tree)
 		entries = append(entries, h.Name+map[byte]string{tar.TypeDir: "/", tar.TypeReg: "=", tar.TypeSymlink: ">"}[h.Typeflag]+h.Linkname+string(text))
-		if h.Typeflag == tar.TypeReg && h.Mode != 0o600 {
-			t.Errorf("%s has the mode %o", h.Name, h.Mode)
+		if h.Typeflag == tar.TypeReg && (h.Mode != 0o600 || h.Uid != plantedOwner || !filecopy.HasSavedOwner(h)) {
+			t.Errorf("%s has the mode %o, the owner %d, and the records %q", h.Name, h.Mode, h.Uid, h.PAXRecords)
 		}
 		return false, err
 	})

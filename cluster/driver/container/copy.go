@@ -100,7 +100,9 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 			if err := checkVisible(path.Dir(path.Join(directory, h.Name))); err != nil {
 				return false, err
 			}
-			h.Uid, h.Gid = user.UID, user.GID
+			if !filecopy.HasSavedOwner(h) {
+				h.Uid, h.Gid = user.UID, user.GID
+			}
 			if h.Typeflag != tar.TypeDir || strings.HasPrefix(h.Name, added+"/") {
 				return true, nil
 			}

@@ -3,12 +3,15 @@ package drivertest
 import (
 	"archive/tar"
 	"bytes"
+	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/filecopy"
 )
 
 // archiveOf makes an archive. A name with a slash at its end is a directory, NAME>TARGET is a link,
@@ -81,6 +84,16 @@ func copyFiles(s *suite) {
 		}
 	}
 	if instance.Kind == cluster.KindContainer {
+		var saved bytes.Buffer
+		snapshot := filecopy.Mounts{"/saved": {Volume: filecopy.Directory(s.TempDir()), Root: "/"}}
+		s.must("read a snapshot", snapshot.Pack(s.ctx, &saved, "/saved", false, nil))
+		s.must("copy from a snapshot", in(onDisk, saved.Bytes()))
+		seen.Reset()
+		e = execution("stat -c %u " + onDisk + "/saved")
+		e.Stdout, e.Stderr = &seen, &seen
+		if _, err = s.Driver.(driver.Executor).Exec(s.ctx, instance.ID, e); err != nil || seen.String() != fmt.Sprintln(os.Getuid()) {
+			s.Errorf("a directory from a snapshot has the owner %q, %v; want its saved one", &seen, err)
+		}
 		s.refused("copy into a tmpfs", in("/dev/shm/", archiveOf("file")), cluster.ErrInvalid)
 		s.refused("copy into a tmpfs from above", in("/", archiveOf("dev/", "dev/shm/", "dev/shm/file")), cluster.ErrInvalid)
 		_, err = out("/dev/shm")
