@@ -109,8 +109,12 @@ func (c *Client) ChooseRepositories(ctx context.Context, ref string, writable bo
 		return []api.Repository{named}, err
 	}
 	chosen, err := c.Repositories(ctx)
+	alternative := "back up the store with `ciao store backup`"
+	if len(chosen) > 0 {
+		alternative = "ask an operator to run `ciao backup --admin`, which uses the cluster's"
+	}
 	if chosen = slices.DeleteFunc(chosen, func(r api.Repository) bool { return r.Managed }); err == nil && len(chosen) == 0 {
-		err = failed(cluster.ErrConflict, "there is no repository to back up to; create one with `ciao create repository`, or back up the store with `ciao store backup`")
+		err = failed(cluster.ErrConflict, "there is no repository to back up to; create one with `ciao create repository`, or %s", alternative)
 	}
 	if slices.ContainsFunc(chosen, func(r api.Repository) bool { return r.Tenant == "" }) { // it covers all tenants
 		chosen = slices.DeleteFunc(chosen, func(r api.Repository) bool { return r.Tenant != "" })
