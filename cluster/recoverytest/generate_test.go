@@ -31,7 +31,7 @@ var grammar = map[string][]string{
 	"KILL":     {"kill shop-db-1 OVERLAP", "kill shop-db-1", "kill shop-db-1", "kill VOLUME"},
 	"REACT": {
 		"compose up; follow refusal", "compose down; compose up; follow refusal", "follow status", "follow status", "evacuate --lost --restore",
-		"start instance INSTANCE", "restart instance INSTANCE", "ROLLBACK", "DEPLOY", "DELETE", "EVENT",
+		"start instance INSTANCE", "restart instance INSTANCE", "ROLLBACK", "DEPLOY", "DELETE", "EVENT", "return; uncordon; follow status",
 	},
 	"SUBJECT":  {"--instance INSTANCE", "--instance INSTANCE", "--volume VOLUME"},
 	"TARGET":   {"instance INSTANCE", "instance INSTANCE", "volume VOLUME"},

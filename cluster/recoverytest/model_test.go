@@ -42,6 +42,17 @@ func TestKnownSequences(t *testing.T) {
 			" --restore; days 1; return; uncordon; follow reason !; " + takeReturned,
 		"returned data replaces a restored VOLUME and volume": "edit data; compose up !; backup; " + lose + " --restore !; return; uncordon; " +
 			"undelete volume shop-data --replace; follow refusal !; " + takeReturned,
+		"a volume without a backup is given up alone": "compose up !; backup; edit data; compose up !; " + lose +
+			"; follow status !; edit data; compose up --force !; delete volume shop-data !; edit data; compose up !",
+		"status prefers returned data to a backup": "compose up !; backup; " + lose + "; return; status ciao uncordon node-1 !; uncordon; " +
+			"status so undelete that !; follow status !; compose up !",
+		"status names the evacuated node of a volume": "edit cover; compose up !; compose down; kill shop-cover; evacuate --lost; return; compose up; status ciao uncordon node-1 !",
+		"a returned VOLUME is inspected, and then used": "compose up !; backup; " + lose + " --restore !; return; uncordon; undelete instance shop-db-1 --as old !; " +
+			"undelete instance shop-db-1 --replace; follow refusal !; undelete instance old --as shop-db-1 --replace !; compose up !",
+		"a returned volume is inspected, and then used": "edit cover; compose up !; backup; " + lose + " --restore !; return; uncordon; undelete volume shop-cover --as old !; " +
+			"compose down; undelete volume shop-cover --replace; follow refusal !; undelete volume old --as shop-cover --replace !; compose up !",
+		"a VOLUME that was deleted while lost returns to its service": "compose up !; backup; " + lose + "; compose down -v !; compose up !; return; uncordon; " +
+			"undelete instance shop-db-1 --replace !; compose up !",
 		"status recommends a deleted backup of a volume": "edit cover; compose up !; backup; delete backup #1 !; " + lose + "; follow status !; follow status !; compose up !",
 		"status recommends a deleted backup of a VOLUME": "compose up !; backup; " + lose + "; delete backup #1 !; follow status !; follow status !; compose up !",
 		"an earlier --force discards no restored data": "edit sidecar; compose up !; backup; edit logs; compose up --force !; " + lose +

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -92,7 +93,8 @@ func (s *watchedStore) Update(ctx context.Context, change func(store.Tx) error) 
 	if s.updates.Add(1) > most {
 		loop.Sleep(ctx, time.Second)
 		unlock := s.oracle.lock()
-		s.oracle.fail(tidy, "a loop keeps writing to the store")
+		_, file, line, _ := runtime.Caller(1)
+		s.oracle.fail(tidy, "a loop keeps writing to the store, at %s:%d", file, line)
 		unlock()
 	}
 	return s.Store.Update(ctx, change)

@@ -93,6 +93,7 @@ func Snapshot(s cluster.Snapshot) *cluster.Concern {
 	case cluster.CopyFailed:
 		return concern(cluster.Warning, cluster.CauseFailed, "it has failed", s.Reason, s.Created, next)
 	case cluster.CopyLost:
+		next.Advice = "It is usable again if its node returns; delete it only if that node is gone for good"
 		return concern(cluster.Warning, cluster.CauseLost, "it is lost", s.Reason, time.Time{}, next)
 	}
 	return nil

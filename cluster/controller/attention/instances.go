@@ -3,6 +3,7 @@ package attention
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -172,9 +173,12 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 		summary, detail, next = "waits for a restore that has failed", "", step("Remove the cause, and retry the restore", "show", "instance", i.Name)
 	case cluster.CauseLost:
 		summary, next = "has lost data with its node", Recovery("instance", i.Name, Copies{})
-		if i.State == cluster.Pending { // the scheduler's reason only says that the node is gone
+		switch i.State {
+		case cluster.Pending: // the scheduler's reason only says that the node is gone
 			detail = ""
-		} else if i.State == cluster.Active {
+		case cluster.Stopped: // the rest of its reason is advice from the time of the loss
+			detail, _, _ = strings.Cut(detail, ";")
+		case cluster.Active:
 			summary, detail = "has started empty", "its data was lost with its node"
 		}
 	default: // also the causes of newer nodes

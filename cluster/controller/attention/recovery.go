@@ -14,6 +14,8 @@ const emptyNotice = 24 * time.Hour
 // Copies are what remains of lost data.
 type Copies struct {
 	Returned *cluster.Deletion // its node has returned with it
+	Ready    bool              // Returned can be undeleted now, and that would replace no data
+	Cordoned string            // the name of its node, if that must first be uncordoned
 	Backup   string            // the title of the backup that recovery would use
 	Mixed    bool              // it has backups, but none together with its instance's other data
 	Deleted  string            // the name of its newest backup that can be undeleted
@@ -26,6 +28,10 @@ func Recovery(noun, name string, copies Copies) cluster.NextStep {
 		next.Advice, next.View = "It has no backup; if its node returns, undelete the instance with --replace", cluster.ViewData
 	}
 	switch {
+	case copies.Cordoned != "":
+		next.Advice = "Its node has returned with the data. " + Uncordon(copies.Cordoned) + ", and then undelete the instance with --replace"
+	case copies.Ready:
+		next.Advice, next.Command = "Its node has returned with the data, so undelete that", "ciao undelete instance "+copies.Returned.ID+" --replace"
 	case copies.Returned != nil:
 		return Deletion(*copies.Returned).Next
 	case copies.Mixed:
@@ -38,6 +44,9 @@ func Recovery(noun, name string, copies Copies) cluster.NextStep {
 	return next
 }
 
+// Uncordon is the advice for an instance whose data is on an evacuated node.
+func Uncordon(node string) string { return "Have an operator run `ciao uncordon " + node + "`" }
+
 // Deletion decides about deleted data, which needs attention only if no user has deleted it.
 func Deletion(d cluster.Deletion) *cluster.Concern {
 	if !d.Superseded || d.Awaited {
@@ -46,6 +55,6 @@ func Deletion(d cluster.Deletion) *cluster.Concern {
 	noun, id, name := d.Subject.Identify()
 	summary := fmt.Sprintf("a lost node has returned with the data of %s %s, which may be newer than any backup; it is kept until %s",
 		noun, cmp.Or(name, id), d.Expires.Format(time.DateOnly))
-	advice := "Undelete it with --as to compare it, or with --replace to use it; purge it if you do not need it"
+	advice := fmt.Sprintf("Run `ciao undelete %s %s` with --as NAME to inspect it, or with --replace to use it; purge it if you do not need it", noun, d.ID)
 	return concern(cluster.Warning, cluster.CauseReturned, summary, "", d.Deleted, step(advice, "show", "deletion", d.ID))
 }

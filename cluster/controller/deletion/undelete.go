@@ -23,8 +23,8 @@ type Request struct {
 	Noun   string // "volume" or "instance"
 	Ref    string // a deletion's id, or the name or id of a subject for its newest deletion
 	As     string // another name
-	// Replace deletes the volume or instance that now has the name. A volume in use is rolled back
-	// instead.
+	// Replace deletes the volume or instance that now has the name, or the name As. A volume in use
+	// is rolled back instead.
 	Replace bool
 }
 
@@ -46,7 +46,6 @@ func Undelete(ctx context.Context, transact Transact, site state.Site, request R
 	var problems cluster.Problems
 	problems.AddIf(request.Tenant == state.Operator, "tenant", "deleted data belongs to a tenant; act as one")
 	problems.AddIf(request.As != "" && !cluster.ValidName(request.As), "as", "must be 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end")
-	problems.AddIf(request.As != "" && request.Replace, "replace", "cannot be combined with another name")
 	if err := problems.Err(); err != nil {
 		return result, err
 	}
@@ -76,6 +75,9 @@ type undeletion struct {
 
 func (u *undeletion) run() (Result, error) {
 	d, err := Find(u.tx, u.Tenant, u.Noun, u.Ref)
+	if errors.Is(err, cluster.ErrNotFound) {
+		err = cmp.Or(u.checkUndeletedAs(), err)
+	}
 	if err != nil {
 		return Result{}, err
 	}
@@ -83,6 +85,11 @@ func (u *undeletion) run() (Result, error) {
 	result := Result{Deletion: d, Name: cmp.Or(u.As, name)}
 	if err := cmp.Or(subject.CheckUnused(u.tx, d.Tenant, d.ID), checkNode(u.tx, d)); err != nil {
 		return result, state.Final(fmt.Errorf("deleted %s: %w", subject.Title(d.Subject), err))
+	}
+	if u.Replace {
+		if err := u.reassign(&result.Deletion, result.Name); err != nil {
+			return result, err
+		}
 	}
 	if d.Subject.Instance != nil {
 		return result, u.instance(&result)
@@ -106,7 +113,7 @@ func Find(r store.Reader, tenant, noun, ref string) (cluster.Deletion, error) {
 		return cluster.Deletion{}, cluster.About("deletion", "", fmt.Errorf("deleted %s %q: %w: no node has reported a copy from before its restore; "+
 			"after a lost node has returned, see `ciao list volumes --deleted` and `ciao list instances --deleted`", noun, ref, cluster.ErrNotFound))
 	case at < 0:
-		return cluster.Deletion{}, cluster.About("deletion", "", fmt.Errorf("deleted %s %q: %w: it had no data, or that has been purged or has expired; "+
+		return cluster.Deletion{}, cluster.About("deletion", "", fmt.Errorf("deleted %s %q: %w: it had no data, or that was undeleted, or has been purged or has expired; "+
 			"`ciao list %[1]ss --deleted` shows what is kept", noun, ref, cluster.ErrNotFound))
 	}
 	return state.Deletions.Get(r, all[at].ID) // protects it
@@ -215,7 +222,7 @@ func (u *undeletion) instance(result *Result) error {
 	case !u.Replace:
 		return u.taken(result.Name)
 	case member != (present.Service != ""), present.Job != "":
-		return state.Conflictf("instance %s does not belong to the same service as the deleted one; delete it, or use --as", present.Name)
+		return state.Conflictf("instance %s does not belong to the same service as the deleted one; use --as, or delete it and run `ciao undelete instance %s`", present.Name, d.ID)
 	default:
 		if err := subject.CheckCanGet(u.tx, present, d); member && err != nil {
 			return err
@@ -244,7 +251,7 @@ func (u *undeletion) copyOf(d cluster.Deletion) (from subject.Copy, warnings []s
 	from, id := subject.FromDeletion(d), d.Subject.Instance.ID
 	from.Subject.Volumes = slices.DeleteFunc(slices.Clone(d.Subject.Volumes), func(old cluster.Volume) bool {
 		v, exists := state.PeekVolume(u.tx, u.Tenant, cmp.Or(old.Name, old.ID))
-		without := u.As != "" && !old.Ephemeral && (!exists || v.Instance != "" || v.Stays() && v.Node != d.Node)
+		without := u.As != "" && !(u.Replace && d.Subject.Instance.Service != "") && !old.Ephemeral && (!exists || v.Instance != "" || v.Stays() && v.Node != d.Node)
 		if without {
 			warnings = append(warnings, fmt.Sprintf("it does not get volume %s, which is gone, in use or on another node", state.VolumeName(old)))
 		}

@@ -157,6 +157,12 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 	d := cluster.Deletion{ID: kept.Deletion, Tenant: i.Tenant, Node: node, Subject: cluster.Subject{Instance: &i}}
 	d.Superseded = err == nil && (i.Node != node || supersededByRestore(tx, i, node))
 	if left := i.LeftData; d.Superseded && left != nil && left.Node == node {
+		if state.IsHeld(i) { // its reason recommends a backup, which is older
+			i.Reason = "its data was lost with a node that has since returned; `ciao status` shows how to get it back"
+			if err := state.Instances.Put(tx, i); err != nil {
+				return err
+			}
+		}
 		i.Lineages = left.Lineages
 	}
 	for _, m := range state.MountsOf(tx, i.ID) {

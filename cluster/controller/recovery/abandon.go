@@ -9,6 +9,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -224,6 +225,10 @@ func (s *step) loseVolume(id string) error {
 	case s.restore && s.recreatable(v):
 		v.State, v.Reason, v.Node, v.Made, v.Revision = cluster.VolumeAttached, "", "", false, 0
 	case state.Losable(v):
+		if !s.restore && !v.Ephemeral {
+			_, cause := backupOf(s.tx, subject.VolumeTarget(v), "")
+			s.giveUp("volume "+state.VolumeName(v), v.Tenant, cmp.Or(cause, errors.New("it has a backup; repeat this with --restore")))
+		}
 		return errors.Join(s.pin(subject.VolumeTarget(v)), state.LoseVolume(s.tx, v, s.name))
 	case !v.Stays() && v.State == cluster.VolumeAttached: // never used, so any node can create it
 		v.Node = ""

@@ -128,6 +128,9 @@ func (m *matching) addVolume(v cluster.Volume) error {
 	// Nobody else would restore a volume that has neither its data nor a writer.
 	stays := m.Instance != nil && !Writes(m.Instance.ID, v) && (v.Made && !lost && v.Restoring == "" || len(writersOf(v)) > 0)
 	switch {
+	case !copied && lost && !v.Ephemeral && !v.NoBackup && m.Instance != nil && IsHeld(*m.Instance): // a service cannot detach it
+		m.warn("volume %s is lost, and %s does not hold it; the instance starts only when that is restored or no longer mounted", name, c.Title)
+		return nil
 	case !copied && lost && !v.Ephemeral && !v.NoBackup:
 		return state.Conflictf("volume %s is lost, and %s does not hold it; restore or detach that volume first", name, c.Title)
 	case stays && lost && !v.Ephemeral && !v.NoBackup:

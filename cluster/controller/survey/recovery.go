@@ -29,17 +29,27 @@ func (s Survey) deletedBackupOf(tenant, lineage string) string {
 
 // recoveryOfInstance returns the first step to get an instance's lost data back.
 func (s Survey) recoveryOfInstance(i cluster.Instance) cluster.NextStep {
+	c, err := subject.Backups{Store: s.Store}.OfOwnData(i)
+	whole := err == nil && subject.IsHeld(i) // one rollback restores its own data and its volumes
 	for v := range state.Volumes.By(s.Store, state.ByInstance, i.ID) {
-		if v.State == cluster.VolumeLost && !subject.Dispensable(v, i) {
+		if v.State == cluster.VolumeLost && !subject.Dispensable(v, i) && !(whole && subject.Writes(i.ID, v)) {
 			return s.recoveryOfVolume(v)
 		}
 	}
-	c, err := subject.Backups{Store: s.Store}.OfOwnData(i)
 	copies := attention.Copies{Backup: c.Title, Mixed: errors.Is(err, cluster.ErrConflict), Deleted: s.deletedBackupOf(i.Tenant, i.OwnLineage(cluster.Part{}))}
 	for d := range state.Deletions.By(s.Store, state.ByOriginal, i.ID) {
 		if d.Superseded && i.LeftData != nil && i.LeftData.Node == d.Node && !s.isMissing(d.Node) {
-			copies.Returned = &d
+			copies.Returned, copies.Cordoned = &d, s.cordoned(d.Node)
+			copies.Ready = subject.IsHeld(i) && subject.CheckCanGet(s.Store, i, d) == nil
 		}
 	}
 	return attention.Recovery("instance", i.Name, copies)
+}
+
+// cordoned returns the name of a node that is connected and evacuated; otherwise "".
+func (s Survey) cordoned(node string) string {
+	if n, err := state.Nodes.Get(s.Store, node); err == nil && n.Evacuated && n.State != cluster.NodeMissing {
+		return state.NodeName(n)
+	}
+	return ""
 }

@@ -30,6 +30,13 @@ func (s Survey) Instance(i cluster.Instance) *cluster.Concern {
 	if c != nil && c.Cause == cluster.CauseLost {
 		c.Next = s.recoveryOfInstance(i)
 	}
+	if c != nil && c.Cause == cluster.CauseNoNode {
+		for v := range state.Volumes.By(s.Store, state.ByInstance, i.ID) {
+			if node := s.cordoned(v.Node); v.Stays() && node != "" {
+				c.Next.Advice = "Its volume " + state.VolumeName(v) + " is on an evacuated node. " + attention.Uncordon(node) + ", or move the volume"
+			}
+		}
+	}
 	return c
 }
 

@@ -83,6 +83,9 @@ func (p *Project) checkReachable(ctx context.Context, needed func(api.Volume) bo
 		remedy := fmt.Sprintf("`ciao delete volume %s` and `ciao compose up`", v.Name)
 		if users := where(p.Services, func(s api.Service) bool { return p.mountedBy([]api.Service{s}, v) }); len(users) > 0 {
 			remedy = fmt.Sprintf("`ciao compose down %s`, %s", strings.Join(namesOf(users, composeName), " "), remedy)
+			if slices.ContainsFunc(users, p.holdsData) { // down would only stop it
+				remedy = fmt.Sprintf("`ciao compose up --force` after removing its mount from the file, and then `ciao delete volume %s`", v.Name)
+			}
 		}
 		switch {
 		case v.State == cluster.VolumeLost && v.BackedUp.IsZero():
