@@ -90,11 +90,16 @@ type watchedStore struct {
 
 func (s *watchedStore) Update(ctx context.Context, change func(store.Tx) error) (store.Revision, error) {
 	const most = 10_000
-	if s.updates.Add(1) > most {
+	switch count := s.updates.Add(1); {
+	case count > most:
 		loop.Sleep(ctx, time.Second)
 		unlock := s.oracle.lock()
+		s.oracle.fail(tidy, "a loop keeps writing to the store")
+		unlock()
+	case count > most-10:
 		_, file, line, _ := runtime.Caller(1)
-		s.oracle.fail(tidy, "a loop keeps writing to the store, at %s:%d", file, line)
+		unlock := s.oracle.lock()
+		s.oracle.note("    %s:%d updates the store", file, line)
 		unlock()
 	}
 	return s.Store.Update(ctx, change)
