@@ -5,8 +5,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
 // maintenanceFile exists while the node takes no new instances, so that a restarted launcher knows.
@@ -35,6 +37,17 @@ func (l *Launcher) setMaintenance(wanted bool) error {
 	}
 	l.outbox.statusChanged()
 	return nil
+}
+
+// hasDataOf reports whether the node has an instance's restored data, or one of its volumes. Such
+// an instance starts during maintenance, because it can run nowhere else, and a move waits for it.
+func (c Config) hasDataOf(s *payload.Start) bool {
+	if c.Restored != nil {
+		if waiting, _ := c.Restored.Waiting(s.Instance); len(waiting) > 0 {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.Volumes, func(v payload.Volume) bool { return v.Made && v.Storage != cluster.StorageCeph })
 }
 
 func (l *Launcher) keepMaintenance(wanted bool) error {

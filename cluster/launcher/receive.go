@@ -100,7 +100,7 @@ func (l *Launcher) start(s payload.Start) {
 		l.reportGone(s.Instance, s.Generation)
 		return
 	}
-	if o == nil && l.maintenance && !moved && !l.config.mayHaveMovedHere(&s) {
+	if o == nil && l.maintenance && !moved && !l.config.mayHaveMovedHere(&s) && !l.config.hasDataOf(&s) {
 		// A refusal would fail an instance that may be able to run nowhere else. The controller
 		// repeats the start after the maintenance, or moves the instance.
 		l.reportGone(s.Instance, s.Generation)

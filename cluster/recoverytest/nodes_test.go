@@ -280,7 +280,7 @@ func (f *fleet) start(n *node, s payload.Start) {
 	case n.sealed(s.Instance):
 		return
 	case i != nil && s.Generation <= i.Generation, i == nil && s.Generation <= n.graves[s.Instance].Generation:
-	case i == nil && n.state == cluster.NodeMaintenance:
+	case i == nil && n.state == cluster.NodeMaintenance && !n.hasDataOf(s):
 	default:
 		i = &instance{s, cluster.Active}
 		n.instances[s.Instance] = i
@@ -294,6 +294,11 @@ func (f *fleet) start(n *node, s payload.Start) {
 	if s.Kind == cluster.KindCNCI {
 		f.tell(s.Instance, ssntp.ConcentratorState, agentReport(s.Instance, nil))
 	}
+}
+
+func (n *node) hasDataOf(s payload.Start) bool {
+	_, own := n.own[s.Instance]
+	return own || slices.ContainsFunc(s.Volumes, func(v payload.Volume) bool { return v.Made })
 }
 
 // mount creates the data that an instance lacks, and fills an empty volume from the VOLUME that it

@@ -40,6 +40,10 @@ func (c moveSet) check(r store.Reader, move string) error {
 			if err := state.VolumeActivities(r, v).Refuse(state.OpMove); err != nil {
 				return err
 			}
+			if i.State == cluster.Scheduled && v.Stays() && v.Node != c.from && v.Restoring == "" {
+				return state.Conflictf("instance %s waits for volume %s, which is lost or on another node; to move it anyway, first run `ciao stop instance %[1]s`",
+					i.Name, state.VolumeName(v))
+			}
 			if state.Ended(i.State) && state.AwaitsCopy(v, i) {
 				return state.Conflictf("the new volume %s has yet to get the files that it covers in instance %s; start the instance once, or detach the volume",
 					state.VolumeName(v), i.Name)

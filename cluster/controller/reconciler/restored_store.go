@@ -234,9 +234,9 @@ func (r *Reconciler) stopUnknown(node string, report payload.InstanceReport) {
 
 // outdateDelete raises the generation of an instance above the delete that its node remembers. A
 // restored store can have an instance that was deleted after the backup, and the node would ignore
-// its start.
+// its start. A node in maintenance gives the same answer, but to every generation.
 func (r *Reconciler) outdateDelete(node string, report payload.InstanceReport) {
-	if report.State != cluster.Gone {
+	if report.State != cluster.Gone || r.node(node).state == cluster.NodeMaintenance {
 		return
 	}
 	r.editInstance(report.Instance, func(i *cluster.Instance) bool {
