@@ -73,6 +73,8 @@ type LastMount struct {
 	Target  string `json:"target,omitempty"`
 	Subpath string `json:"subpath,omitempty"`
 	Own     bool   `json:"own,omitempty"` // each instance had its own volume there
+
+	ReadOnly bool `json:"read_only,omitempty"`
 }
 
 // Remembered returns a copy of the volume's last mounts, the oldest first.

@@ -17,6 +17,7 @@ type Deletion struct {
 	Project  string    `json:"project,omitempty" doc:"that it belonged to"`
 	Member   bool      `json:"member,omitempty" doc:"the instance belonged to a service"`
 	Awaited  bool      `json:"awaited,omitempty" doc:"its service gives the data to its next instance of that name"`
+	Returned bool      `json:"returned,omitempty" doc:"nobody deleted it: a lost node has returned with it"`
 	Data     []string  `json:"data" nullable:"false" doc:"disk, filesystem, root_disk, uefi_variables, or the paths of VOLUME directories"`
 	SizeMiB  int64     `json:"size_mib" doc:"what it counted against the quota"`
 	Node     string    `json:"node" doc:"id of the node that has the data; empty in Ceph"`
@@ -27,7 +28,7 @@ type Deletion struct {
 // Undelete undoes a deletion.
 type Undelete struct {
 	As      string `json:"as,omitempty" maxLength:"63" doc:"a new name"`
-	Replace bool   `json:"replace,omitempty" doc:"delete what has its name now; a volume in use is rolled back instead"`
+	Replace bool   `json:"replace,omitempty" doc:"delete what has its name, or the new name, now; a volume in use is rolled back instead"`
 }
 
 // Undeleted is the result of Undelete.

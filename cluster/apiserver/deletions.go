@@ -62,7 +62,7 @@ func (s *Server) undelete(ctx context.Context, noun string, in *undelete) (api.U
 }
 
 func deletionOf(d cluster.Deletion) api.Deletion {
-	shown := api.Deletion{ID: d.ID, Tenant: d.Tenant, SizeMiB: deletion.SizeMiB(d), Node: d.Node, Deleted: d.Deleted, Expires: d.Expires}
+	shown := api.Deletion{ID: d.ID, Tenant: d.Tenant, SizeMiB: deletion.SizeMiB(d), Node: d.Node, Deleted: d.Deleted, Expires: d.Expires, Returned: d.Superseded}
 	shown.Type, shown.Original, shown.Name = d.Subject.Identify()
 	shown.Data = each(d.Parts, func(p cluster.Part) string {
 		if p.Role == cluster.PartVolume {

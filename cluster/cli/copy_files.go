@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -32,6 +34,11 @@ func splitStored(arg string) (from client.Stored, path string, ok bool) {
 func hintStored(ctx context.Context, c *client.Client, from client.Stored, err error) error {
 	if from.Kind == "snapshot" {
 		return snapshots.hint(ctx, c, from.Ref, err)
+	}
+	if errors.Is(err, cluster.ErrNotFound) {
+		if b, missing := c.DeletedBackup(ctx, from.Ref); missing == nil {
+			return fmt.Errorf("%w; it was deleted or has expired, and `ciao undelete backup %s` brings it back", err, b.Name)
+		}
 	}
 	return backups.hint(ctx, c, from.Ref, err)
 }

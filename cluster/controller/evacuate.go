@@ -71,6 +71,8 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 	}
 	node, err = c.changeNode(ctx, ref, match, func(tx store.Tx, n *cluster.Node) (event cluster.Event, err error) {
 		switch {
+		case lost && n.State != cluster.NodeMissing && n.Evacuated:
+			return event, fmt.Errorf("%w: it is connected, and evacuated; any restores that have begun continue, and `ciao status --admin` shows what is left to do", cluster.ErrConflict)
 		case lost && n.State != cluster.NodeMissing:
 			return event, fmt.Errorf("%w: it is connected; evacuate it without --lost, so that its instances are stopped there first", cluster.ErrConflict)
 		case !lost && n.State == cluster.NodeMissing:

@@ -21,7 +21,9 @@ var Deletions = Noun[api.Deletion]{
 	Details:  "name, type, data, size, project, awaited, node, tenant, deleted, expires, original, id",
 	Optional: "project, awaited, node",
 	Values: map[string]func(api.Deletion) string{
-		"data":      func(d api.Deletion) string { return strings.Join(d.Data, ", ") },
+		"data": func(d api.Deletion) string {
+			return strings.Join(d.Data, ", ") + map[bool]string{true: " (from a returned node)"}[d.Returned]
+		},
 		"size":      func(d api.Deletion) string { return Size(d.SizeMiB << 20) },
 		"age":       func(d api.Deletion) string { return Age(d.Deleted) },
 		"time left": func(d api.Deletion) string { return TimeLeft(d.Expires) },

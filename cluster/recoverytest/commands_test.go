@@ -71,6 +71,11 @@ func (w *world) run(line string) error {
 		return w.follow(ctx, c.word(1))
 	case "status":
 		return w.statusMentions(ctx, strings.Join(c[1:], " "))
+	case "refused":
+		if text := strings.Join(c[1:], " "); !strings.Contains(fmt.Sprint(w.refusal), text) {
+			return fmt.Errorf("the last refusal does not mention %q", text)
+		}
+		return nil
 	case "compose":
 		return w.compose(ctx, c)
 	case "backup":

@@ -44,6 +44,14 @@ func TestKnownSequences(t *testing.T) {
 			"undelete volume shop-data --replace; follow refusal !; " + takeReturned,
 		"a volume without a backup is given up alone": "compose up !; backup; edit data; compose up !; " + lose +
 			"; follow status !; edit data; compose up --force !; delete volume shop-data !; edit data; compose up !",
+		"the deletion of a successor does not hide returned data": "compose up !; backup; " + lose + " --restore !; return; uncordon; compose down -v !; " +
+			"undelete instance shop-db-1; refused several deletions !",
+		"an undeleted instance does not start empty beside another volume": "edit data; compose up !; compose down -v !; undelete volume shop-data !; " +
+			"move --volume shop-data !; undelete instance shop-db-1 !; compose up; status cannot get its undeleted data !; move --volume shop-data --to node-1 !; days 0; compose up !",
+		"detached volumes are not restored from separate backups": "edit data cover; compose up !; backup --volume shop-data; backup --volume shop-cover; compose down !; " +
+			"kill shop-data; evacuate --lost --restore; status from one instant !",
+		"a move does not wait for a lost volume":      "compose up !; backup; edit data; compose up !; " + lose + " --restore; move --instance shop-db-1; return",
+		"a rollback does not wait for a missing node": "compose up !; backup; kill shop-db-1; rollback instance shop-db-1 --to latest; refused not connected !",
 		"status prefers returned data to a backup": "compose up !; backup; " + lose + "; return; status ciao uncordon node-1 !; uncordon; " +
 			"status so undelete that !; follow status !; compose up !",
 		"status names the evacuated node of a volume": "edit cover; compose up !; compose down; kill shop-cover; evacuate --lost; return; compose up; status ciao uncordon node-1 !",

@@ -74,9 +74,12 @@ func Repository(r cluster.Repository, overdue bool) *cluster.Concern {
 	return nil
 }
 
+// RestoreSuperseded is the reason of a failed restore that must not be repeated.
+const RestoreSuperseded = "a later restore has replaced it, or its targets were deleted"
+
 // Restore decides about a restore.
 func Restore(r cluster.Restore) *cluster.Concern {
-	if r.State != cluster.CopyFailed {
+	if r.State != cluster.CopyFailed || r.Reason == RestoreSuperseded {
 		return nil
 	}
 	severity, summary := cluster.Error, "the restore from "+r.From+" has failed, and its target waits for a retry"

@@ -74,6 +74,21 @@ func usedElsewhere(r store.Reader, v cluster.Volume, node string) error {
 	return state.Conflictf("instance %s uses volume %s, and the deleted data is not on its node; %s, and try again", state.InstanceName(r, v.Instance), v.Name, remedy)
 }
 
+// checkUnambiguous refuses a name whose newest deletion hides the data of a returned node. To use
+// that data, users often delete its restored successor first.
+func (u *undeletion) checkUnambiguous(newest cluster.Deletion) error {
+	if u.Ref == newest.ID || newest.Superseded {
+		return nil
+	}
+	for d := range state.Deletions.By(u.tx, state.ByTenant, u.Tenant) {
+		if noun, id, name := d.Subject.Identify(); d.Superseded && noun == u.Noun && (u.Ref == name || u.Ref == id) {
+			return state.Final(state.Conflictf("%s %s has several deletions; in place of its name, use %s for the data with which a lost node has returned, "+
+				"or %s for the data that was deleted last", noun, name, d.ID, newest.ID))
+		}
+	}
+	return nil
+}
+
 func hasFailedRestore(r store.Reader, v cluster.Volume) bool {
 	restore := state.Restores.Peek(r, v.Restoring)
 	return restore != nil && restore.State == cluster.CopyFailed

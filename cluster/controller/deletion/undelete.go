@@ -63,6 +63,7 @@ func Undelete(ctx context.Context, transact Transact, site state.Site, request R
 	}
 	u.Ref, u.Replace = result.Deletion.ID, false // the name is about to have a newer deletion
 	err = transact(ctx, step)
+	result.Restore.Warnings = append(result.Restore.Warnings, fmt.Sprintf("the %s that had the name was deleted; `ciao list %[1]ss --deleted` shows how long it is kept", u.Noun))
 	return result, cluster.Wrap(err, "the present %s has been deleted; to continue, run `ciao undelete %[1]s %s`", u.Noun, u.Ref)
 }
 
@@ -79,6 +80,9 @@ func (u *undeletion) run() (Result, error) {
 		err = cmp.Or(u.checkUndeletedAs(), err)
 	}
 	if err != nil {
+		return Result{}, err
+	}
+	if err := u.checkUnambiguous(d); err != nil {
 		return Result{}, err
 	}
 	_, _, name := d.Subject.Identify()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
@@ -45,7 +46,7 @@ func plan(s situation) step {
 	}
 	switch {
 	case len(r.Parts) == 0:
-		return step{action: abandon, reason: "a later restore has replaced it, or its targets were deleted"}
+		return step{action: abandon, reason: attention.RestoreSuperseded}
 	case r.State == cluster.CopyFailed:
 		return step{reason: r.Reason}
 	}

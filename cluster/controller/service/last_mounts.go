@@ -35,13 +35,14 @@ func RememberMounts(tx store.Tx, s cluster.Service) error {
 			v = withoutLastMounts(m.volume, s.Name)
 		}
 		all := append(v.Remembered(), cluster.LastMount{
-			Service: s.Name,
-			Project: s.Spec.Project,
-			Program: programOf(s),
-			Number:  number,
-			Target:  m.Target,
-			Subpath: m.Subpath,
-			Own:     state.PerNumber(m.VolumeSpec),
+			Service:  s.Name,
+			Project:  s.Spec.Project,
+			Program:  programOf(s),
+			Number:   number,
+			Target:   m.Target,
+			Subpath:  m.Subpath,
+			ReadOnly: m.ReadOnly,
+			Own:      state.PerNumber(m.VolumeSpec),
 		})
 		for len(all) > 1 && len(fmt.Sprint(all)) > maxLastMountBytes {
 			all = all[1:]

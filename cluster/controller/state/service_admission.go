@@ -48,8 +48,11 @@ func AddService(tx store.Tx, s *cluster.Service, projectSize int) error {
 			name = MemberName(*s, number)
 		}
 		if holder := NameHolder(tx, *s, name); holder != "" || pending[name] {
-			return fmt.Errorf("%w: %s has a name that the service needs, and services adopt no instances; delete it, or choose another name",
-				cluster.ErrExists, cmp.Or(holder, "instance "+name))
+			remedy := "delete it, or choose another name"
+			if i, err := Instances.Find(tx, s.Tenant, name); err == nil && number > 0 && DataAtStake(i) != "" {
+				remedy = "choose another name, or give its data to the service: delete it, create the service, and run `ciao undelete instance " + i.ID + " --replace`"
+			}
+			return fmt.Errorf("%w: %s has a name that the service needs, and services adopt no instances; %s", cluster.ErrExists, cmp.Or(holder, "instance "+name), remedy)
 		}
 	}
 	if err := reserveVirtualAddress(tx, tenant, s, projectSize); err != nil {

@@ -40,8 +40,8 @@ func survivor(r store.Reader, tenant string, old cluster.Volume) (cluster.Volume
 }
 
 // GiveAwaited starts restoring the deletion, if any, that awaits the instance that a service has
-// just created. If the instance cannot take the data, it starts without it, and the deletion is
-// kept.
+// just created. If the instance cannot take the data, the error prevents its creation, so that it
+// does not start empty.
 func GiveAwaited(tx store.Tx, tenant, name string) error {
 	awaited := slices.Collect(state.Deletions.By(tx, state.ByAwaited, tenant+"/"+name))
 	if len(awaited) == 0 {
@@ -53,9 +53,8 @@ func GiveAwaited(tx store.Tx, tenant, name string) error {
 		return errors.Join(err, gone)
 	}
 	if err := CheckCanGet(tx, i, d); err != nil {
-		d.Awaited = false
-		event := state.InstanceEvent(i, cluster.Warning, "NotUndeleted", fmt.Sprintf("Instance %s starts without its deleted data: %v", name, err))
-		return errors.Join(state.PutEvent(tx, event), state.Deletions.Put(tx, d))
+		return fmt.Errorf("it cannot get its undeleted data (%w); undelete another id from `ciao list instances --deleted`, "+
+			"or let it start empty with `ciao undelete instance %s --as NAME`", err, d.ID)
 	}
 	for restore := range state.Restores.By(tx, state.BySource, d.ID) {
 		if len(Remaining(tx, restore).Parts) > 0 {

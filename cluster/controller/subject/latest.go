@@ -143,14 +143,28 @@ func chooseWithCompanions(r store.Reader, v cluster.Volume, candidates func(Targ
 // after `compose down`. copies are sorted.
 func formerGroup(r store.Reader, v cluster.Volume, copies []Copy) Target {
 	group := VolumeTarget(v)
+	add := func(other cluster.Volume) {
+		known := slices.ContainsFunc(group.Volumes, func(v cluster.Volume) bool { return v.ID == other.ID })
+		if !known && !other.NoBackup && other.State != cluster.VolumeDeleting && len(writersOf(other)) == 0 {
+			group.Volumes = append(group.Volumes, other)
+		}
+	}
+	for _, last := range v.Remembered() {
+		wrote := func(m cluster.LastMount) bool { return m.Service == last.Service && !m.ReadOnly }
+		for _, other := range state.VolumesLeftBy(r, v.Tenant, last.Project, last.Service) {
+			if wrote(last) && slices.ContainsFunc(other.Remembered(), wrote) {
+				add(other)
+			}
+		}
+	}
 	for _, c := range copies {
 		if _, found := c.partWith(v.LineageID()); !found || c.Subject.Instance == nil {
 			continue
 		}
 		for _, old := range c.Subject.Volumes {
 			now, exists := survivor(r, v.Tenant, old)
-			if exists && now.ID != v.ID && now.LineageID() == old.LineageID() && !now.NoBackup && Writes(c.Subject.Instance.ID, old) && len(writersOf(now)) == 0 {
-				group.Volumes = append(group.Volumes, now)
+			if exists && now.LineageID() == old.LineageID() && Writes(c.Subject.Instance.ID, old) {
+				add(now)
 			}
 		}
 		break

@@ -214,10 +214,14 @@ func HasLostVolume(r store.Reader, instance string) bool {
 func (p *replacement) stop(id string) error {
 	const mostOperations = store.MaxOperations * 3 / 4
 	full := p.tx.Operations() >= mostOperations
+	i, found := state.PeekInstance(p.tx, id)
+	var node cluster.Node
 	if !full {
 		_, _ = state.Instances.Get(p.tx, id) // protects it
+		if i.State == cluster.Active {
+			node, _ = state.Nodes.Get(p.tx, i.Node)
+		}
 	}
-	i, found := state.PeekInstance(p.tx, id)
 	switch {
 	case id == p.owner && IsHeld(i):
 		if release(&i, time.Now().UTC()); i.State == cluster.Pending && HasLostVolume(p.tx, id) {
@@ -225,7 +229,7 @@ func (p *replacement) stop(id string) error {
 		}
 	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil
-	case i.State == cluster.Missing:
+	case i.State == cluster.Missing, node.State == cluster.NodeMissing:
 		return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost --restore`", i.Name)
 	case i.State == cluster.Failed && (i.Job != "" || state.Crowded(p.tx, i, i.Node) || HasLostVolume(p.tx, id)):
 		return nil
