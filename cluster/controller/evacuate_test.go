@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -248,5 +249,30 @@ func TestNodeThatComesBackKeepsWhatItStillHas(t *testing.T) {
 				t.Errorf("%s is on %s, generation %d", i.Name, i.Node, i.Generation)
 			}
 		}
+	})
+}
+
+// A node refuses a start in the same way whether it is in maintenance or remembers a later delete.
+func TestStartThatMaintenanceRefusesKeepsItsGeneration(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node := w.fake.order[0]
+		w.containers(containerSpec(), "db")
+		w.stopAndWait("db")
+		w.evacuate(node, false)
+		w.untilNode(node, cluster.NodeMaintenance)
+		id := w.instances()[0].ID
+		w.fake.with(func() {
+			delete(w.fake.nodes[node].instances, id)
+			w.fake.nodes[node].graves[id] = 10
+		})
+		started, err := w.c.StartInstance(w.ctx, w.tenant.ID, id)
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		if i := w.instances()[0]; i.Generation != started.Generation {
+			t.Errorf("generation %d has become %d", started.Generation, i.Generation)
+		}
+		_, err = w.c.RestoreNode(w.ctx, node)
+		require.NoError(t, err)
+		w.untilState(cluster.Active, 1)
 	})
 }
