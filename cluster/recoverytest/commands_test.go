@@ -180,7 +180,9 @@ func (w *world) compose(ctx context.Context, c command) error {
 	switch c[1] {
 	case "down":
 		if c.has("-v") {
-			w.oracle.giveUp(append([]string{"shop-state"}, databaseHolders...)...)
+			all := append([]string{"shop-state"}, databaseHolders...)
+			defer func() { w.oracle.giveUp(all...) }() // also what a rollback restores meanwhile
+			w.oracle.giveUp(all...)
 		}
 		return p.PlanDown(selected, project.DownOptions{Files: files, Partial: len(names) > 0, Volumes: c.has("-v")}).Run(ctx)
 	case "stop":

@@ -52,6 +52,8 @@ func TestKnownSequences(t *testing.T) {
 			"kill shop-data; evacuate --lost --restore; status from one instant !",
 		"a move does not wait for a lost volume":      "compose up !; backup; edit data; compose up !; " + lose + " --restore; move --instance shop-db-1; return",
 		"a rollback does not wait for a missing node": "compose up !; backup; kill shop-db-1; rollback instance shop-db-1 --to latest; refused not connected !",
+		"a later recovery does not mix instants": "edit cover data; compose up !; backup; backup --volume shop-cover; delete backup #2 !; " + lose +
+			" --restore; compose up; follow refusal !; rollback volume shop-data --to latest; refused from another instant !; compose up; follow refusal !; compose up !",
 		"status prefers returned data to a backup": "compose up !; backup; " + lose + "; return; status ciao uncordon node-1 !; uncordon; " +
 			"status so undelete that !; follow status !; compose up !",
 		"status names the evacuated node of a volume": "edit cover; compose up !; compose down; kill shop-cover; evacuate --lost; return; compose up; status ciao uncordon node-1 !",
@@ -62,7 +64,7 @@ func TestKnownSequences(t *testing.T) {
 		"a VOLUME that was deleted while lost returns to its service": "compose up !; backup; " + lose + "; compose down -v !; compose up !; return; uncordon; " +
 			"undelete instance shop-db-1 --replace !; compose up !",
 		"status recommends a deleted backup of a volume": "edit cover; compose up !; backup; delete backup #1 !; " + lose + "; follow status !; follow status !; compose up !",
-		"status recommends a deleted backup of a VOLUME": "compose up !; backup; " + lose + "; delete backup #1 !; follow status !; follow status !; compose up !",
+		"status recommends a deleted backup of a VOLUME": "compose up !; backup; delete backup #1 !; " + lose + "; follow status !; follow status !; compose up !",
 		"an earlier --force discards no restored data": "edit sidecar; compose up !; backup; edit logs; compose up --force !; " + lose +
 			" --restore; return; uncordon",
 		"up recommends no deleted backup":     "compose up !; backup; " + lose + "; delete backup #1 !; compose up; follow refusal",

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/backup/backuptest"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/ssntp"
 )
 
 // runTask is a task.Runner. A task takes a second and takes effect halfway, so an interruption may
@@ -231,8 +232,15 @@ func (f *fleet) move(n *node, m task.Move) (result task.Result, err error) {
 		if result.Installed = a != nil && a.Installed; !result.Installed {
 			delete(n.attempts, m.Attempt)
 		}
-	case task.MoveForget, task.MoveRelease:
+	case task.MoveForget:
 		delete(n.attempts, m.Attempt)
+	case task.MoveRelease:
+		delete(n.attempts, m.Attempt)
+		for id := range n.instances {
+			if a != nil && a.cargo != nil && slices.Contains(a.Instances, id) { // it resumes
+				f.tell(n.id, ssntp.InstanceState, n.report(id, 0))
+			}
+		}
 	case task.MoveList:
 		for _, a := range n.attempts {
 			result.Attempts = append(result.Attempts, a.Attempt)

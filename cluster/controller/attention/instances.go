@@ -177,7 +177,7 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 		case cluster.Pending: // the scheduler's reason only says that the node is gone
 			detail = ""
 		case cluster.Stopped: // the rest of its reason is advice from the time of the loss
-			detail, _, _ = strings.Cut(detail, ";")
+			detail = detail[:strings.IndexAny(detail+";", ",;")]
 		case cluster.Active:
 			summary, detail = "has started empty", "its data was lost with its node"
 		}

@@ -18,6 +18,7 @@ type Copies struct {
 	Cordoned string            // the name of its node, if that must first be uncordoned
 	Backup   string            // the title of the backup that recovery would use
 	Mixed    bool              // it has backups, but none together with its instance's other data
+	Whole    string            // if that other data is from another copy: the command that restores all of it
 	Deleted  string            // the name of its newest backup that can be undeleted
 }
 
@@ -34,6 +35,8 @@ func Recovery(noun, name string, copies Copies) cluster.NextStep {
 		next.Advice, next.Command = "Its node has returned with the data, so undelete that", "ciao undelete instance "+copies.Returned.ID+" --replace"
 	case copies.Returned != nil:
 		return Deletion(*copies.Returned).Next
+	case copies.Whole != "":
+		next.Advice, next.Command = "The instance's other data was restored from another instant, so restore all of it", copies.Whole
 	case copies.Mixed:
 		next.Advice, next.Command = "No backup has all of the data from one instant; choose backups, and roll back to them by name", "ciao list backups"
 	case copies.Backup != "":
@@ -55,6 +58,6 @@ func Deletion(d cluster.Deletion) *cluster.Concern {
 	noun, id, name := d.Subject.Identify()
 	summary := fmt.Sprintf("a lost node has returned with the data of %s %s, which may be newer than any backup; it is kept until %s",
 		noun, cmp.Or(name, id), d.Expires.Format(time.DateOnly))
-	advice := fmt.Sprintf("Run `ciao undelete %s %s` with --as NAME to inspect it, or with --replace to use it; purge it if you do not need it", noun, d.ID)
+	advice := fmt.Sprintf("Inspect it with `ciao undelete %s %s --as NAME`, or use it with --replace instead of --as; purge it if you do not need it", noun, d.ID)
 	return concern(cluster.Warning, cluster.CauseReturned, summary, "", d.Deleted, step(advice, "show", "deletion", d.ID))
 }

@@ -21,7 +21,7 @@ func Filling(data []Stored) *cluster.Concern {
 	for _, d := range data[:min(len(data), 3)] {
 		largest = append(largest, fmt.Sprintf("%s %s (%d MiB)", d.Kind, d.Name, d.MiB))
 	}
-	next := step("Delete files or snapshots that you do not need, or ask an operator to add space or move data", "show", data[0].Kind, data[0].Name)
+	next := step("Ask an operator to add space or move data; if your data is large, delete files or snapshots that you do not need", "show", data[0].Kind, data[0].Name)
 	return concern(cluster.Warning, cluster.CauseFull, "its node's disk is filling up; the tenant's largest data there: "+strings.Join(largest, ", "), "", time.Time{}, next)
 }
 

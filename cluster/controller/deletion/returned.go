@@ -69,7 +69,7 @@ func usedElsewhere(r store.Reader, v cluster.Volume, node string) error {
 	i, _ := state.PeekInstance(r, v.Instance)
 	remedy := "detach the volume, or delete its service (`ciao compose down` keeps volumes)"
 	if n, err := state.Nodes.Get(r, node); err == nil && i.Service != "" && state.DataAtStake(i) != "" && !v.Shared() {
-		remedy = fmt.Sprintf("run `ciao stop instance %s`, have an operator run `ciao move --instance %[1]s --to %s`", i.Name, state.NodeName(n))
+		remedy = fmt.Sprintf("run `ciao stop instance %s`, have an operator run `ciao move --volume %s --to %s`", i.Name, state.VolumeName(v), state.NodeName(n))
 	}
 	return state.Conflictf("instance %s uses volume %s, and the deleted data is not on its node; %s, and try again", state.InstanceName(r, v.Instance), v.Name, remedy)
 }

@@ -50,7 +50,15 @@ func Abandon(ctx context.Context, db store.Store, node string, restore bool) (Re
 			l.report.Restores = append(l.report.Restores, r.ID)
 		}
 	}
+	l.report.Restores = slices.DeleteFunc(l.report.Restores, func(id string) bool { return superseded(db.Latest(), id) })
 	return l.report, state.Classify(err)
+}
+
+// superseded reports whether a restore has failed, and its targets wait for another one. The
+// restore loop may fail one that was to continue elsewhere, before its targets have left the node.
+func superseded(view store.Reader, id string) bool {
+	r := state.Restores.Peek(view, id)
+	return r != nil && r.State == cluster.CopyFailed && len(subject.Remaining(view, *r).Parts) == 0
 }
 
 // loss is the state of recovering from one node's loss.
@@ -254,9 +262,9 @@ func (s *step) freeInstance(id string) error {
 	if i.ImageVolumes == cluster.CoveredImageVolumes && !awaitsCopy(s.tx, i) { // only volumes were in use
 		data = ""
 	}
-	lineages := i.Lineages
+	lineages, leaving := i.Lineages, i.Retired && i.Bound
 	state.LeaveNode(&i)
-	if i.Lineages = lineages; data != "" { // it may get that data back
+	if i.Lineages = lineages; data != "" || leaving { // it may get that data back, and no trash keeps it
 		if err := s.pin(subject.Target{Instance: &i}); err != nil {
 			return err
 		}
@@ -285,6 +293,9 @@ func (s *step) freeInstance(id string) error {
 	} else if _, found := ownBackup(s.tx, i); found {
 		return s.holdForRestore(i)
 	} else if data != "" && i.Restoring == "" {
+		if _, cause := backupOf(s.tx, subject.Target{Instance: &i}, ""); errors.Is(cause, errOnlyDeleted) {
+			return s.restoreOwn(i, data) // it only stops the instance
+		}
 		err = s.startEmpty(i, data)
 	}
 	return errors.Join(err, state.PutEvent(s.tx, event))

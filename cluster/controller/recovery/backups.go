@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -9,6 +10,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
+
+var errOnlyDeleted = errors.New("except a deleted one")
 
 // backupOf returns the backup from which one volume, or an instance's own data, is recovered. If
 // that fails because of the other data of its instance, it returns the error together with the
@@ -32,6 +35,8 @@ func backupOf(r store.Reader, data subject.Target, parent string) (c subject.Cop
 	switch {
 	case errors.Is(err, subject.ErrNoCopy) && parent != "":
 		return backupOf(r, data, "")
+	case errors.Is(err, subject.ErrNoCopy) && backups.Deleted(data) != "":
+		err = fmt.Errorf("%w %w, which `ciao undelete backup %s` brings back", err, errOnlyDeleted, backups.Deleted(data))
 	case errors.Is(err, cluster.ErrConflict):
 		c, _ = backups.Of(data)
 	}

@@ -119,3 +119,11 @@ func TestRestoreWarnsOfSecretsThatChangedAfterItsBackup(t *testing.T) {
 		t.Errorf("the restores of the instance and of its volume warn: %q", got)
 	}
 }
+
+func TestRepeatedRecoveryStillReportsDataWithoutABackup(t *testing.T) {
+	w := newWorld(t)
+	w.instance("db", withImageVolume)
+	if first, second := w.abandon(true).Unrestored, w.abandon(true).Unrestored; len(first) != 1 || !slices.Equal(first, second) {
+		t.Errorf("unrestored: first %q, then %q", first, second)
+	}
+}

@@ -135,14 +135,14 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 }
 
 // stranded lists the instances that an earlier Abandon released, and that still wait for a lost
-// volume, or are held without the backed-up data that they had on the node.
+// volume, or are held without the data that they had on the node.
 func (l *loss) stranded(r store.Reader) (ids []string) {
 	for i := range state.Instances.All(r) {
 		if !subject.IsHeld(i) {
 			continue
 		}
 		left := cmp.Or(i.LeftData, &cluster.LeftData{}) // release 0.4 did not record it
-		if b, found := ownBackup(r, i); found && cmp.Or(left.Node, subject.InterruptedOn(i), b.Subject.Instance.Node) == l.node {
+		if b, found := ownBackup(r, i); left.Node == l.node || found && cmp.Or(left.Node, subject.InterruptedOn(i), b.Subject.Instance.Node) == l.node {
 			ids = append(ids, i.ID)
 		}
 	}
@@ -165,6 +165,8 @@ func (s *step) restoreStranded(id string) error {
 	var data string
 	if i.Kind == cluster.KindVM && !i.Spec.BootsFromVolume() {
 		data = "disk"
+	} else if subject.IsHeld(i) {
+		data = "VOLUME data"
 	}
 	return s.restoreOwn(i, data)
 }

@@ -20,9 +20,11 @@ type Request struct {
 func RollBack(tx store.Tx, tenant string, target subject.Target, request Request) (_ cluster.Restore, err error) {
 	var from subject.Copy
 	options := subject.RollbackOptions{Discard: request.Discard}
-	switch {
+	switch unreachable := target.CheckReachable(tx); {
 	case (request.To != "") == request.Retry:
 		return cluster.Restore{}, fmt.Errorf("%w: either name a snapshot or backup, or retry a failed restore", cluster.ErrInvalid)
+	case unreachable != nil:
+		return cluster.Restore{}, unreachable
 	case request.Retry:
 		return subject.Retry(tx, target, options)
 	case request.To == subject.LatestRef:

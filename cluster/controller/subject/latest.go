@@ -34,7 +34,7 @@ func Latest(r store.Reader, tenant string, t Target) (latest Copy, err error) {
 		}
 		return unusable
 	})
-	if t.Instance == nil && (t.Volumes[0].State == cluster.VolumeLost || t.Volumes[0].Restoring != "") {
+	if t.Instance == nil && lacksData(t.Volumes[0]) {
 		latest, err = chooseWithCompanions(r, t.Volumes[0], func(Target) []Copy { return all })
 	} else {
 		latest, err = choose(t, all)
@@ -78,14 +78,31 @@ func (b Backups) OfOwnData(i cluster.Instance) (Copy, error) {
 	if !slices.ContainsFunc(copies, has) || err == nil && !has(c) {
 		return Copy{}, ErrNoCopy
 	}
+	if err == nil && IsHeld(i) {
+		err = t.checkCompanions(b.Store, c, ownData)
+	}
 	return c, err
+}
+
+// Deleted names the newest intact backup that can be undeleted of one volume, or of an instance's
+// own data; empty if there is none.
+func (b Backups) Deleted(t Target) string {
+	var newest cluster.Backup
+	for _, key := range t.lineageKeys() {
+		for backup := range state.DeletedBackups.By(b.Store, state.ByLineage, key) {
+			usable := backup.State == cluster.CopyDeleted && backup.Reason == "" && len(t.piecesIn(FromBackup(backup))) > 0
+			if usable && backup.Taken.After(newest.Taken) {
+				newest = backup
+			}
+		}
+	}
+	return newest.Name
 }
 
 // Of returns the backup of exactly the target's data.
 func (b Backups) Of(t Target) (Copy, error) { return choose(t, b.candidates(t)) }
 
-func (b Backups) candidates(t Target) (copies []Copy) {
-	var keys []string
+func (t Target) lineageKeys() (keys []string) {
 	for _, v := range t.Volumes {
 		keys = append(keys, state.LineageKey(v.Tenant, v.LineageID()))
 	}
@@ -96,8 +113,12 @@ func (b Backups) candidates(t Target) (copies []Copy) {
 		}
 	}
 	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func (b Backups) candidates(t Target) (copies []Copy) {
 	seen := map[string]bool{}
-	for _, key := range slices.Compact(keys) {
+	for _, key := range t.lineageKeys() {
 		for backup := range state.Backups.By(b.Store, state.ByLineage, key) {
 			if !seen[backup.ID] && backup.State == cluster.CopyReady && (b.Only == nil || b.Only(backup)) {
 				seen[backup.ID], copies = true, append(copies, judged(b.Store, backup))
@@ -129,6 +150,9 @@ func chooseWithCompanions(r store.Reader, v cluster.Volume, candidates func(Targ
 	most := 1
 	for _, group := range groups {
 		c, err := choose(group, candidates(group))
+		if err == nil && group.Instance != nil && lacksData(v) && len(groups) == 1 {
+			err = group.checkCompanions(r, c, piece(v.ID))
+		}
 		if err != nil {
 			return c, err
 		}

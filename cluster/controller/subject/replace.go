@@ -74,6 +74,9 @@ func (p *replacement) supersede(id *string, target state.Activities) error {
 	if err := target.Refuse(state.OpRollBack); err != nil || *id == "" {
 		return err
 	}
+	if old := state.Restores.Peek(p.tx, *id); old != nil { // the recovery of those nodes now waits for this restore
+		p.restore.LostNodes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.restore.LostNodes, old.LostNodes))))
+	}
 	p.failed, *id, p.restore.Intact = append(p.failed, *id), "", false
 	return nil
 }
@@ -214,14 +217,10 @@ func HasLostVolume(r store.Reader, instance string) bool {
 func (p *replacement) stop(id string) error {
 	const mostOperations = store.MaxOperations * 3 / 4
 	full := p.tx.Operations() >= mostOperations
-	i, found := state.PeekInstance(p.tx, id)
-	var node cluster.Node
 	if !full {
 		_, _ = state.Instances.Get(p.tx, id) // protects it
-		if i.State == cluster.Active {
-			node, _ = state.Nodes.Get(p.tx, i.Node)
-		}
 	}
+	i, found := state.PeekInstance(p.tx, id)
 	switch {
 	case id == p.owner && IsHeld(i):
 		if release(&i, time.Now().UTC()); i.State == cluster.Pending && HasLostVolume(p.tx, id) {
@@ -229,8 +228,8 @@ func (p *replacement) stop(id string) error {
 		}
 	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil
-	case i.State == cluster.Missing, node.State == cluster.NodeMissing:
-		return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost --restore`", i.Name)
+	case i.State == cluster.Missing:
+		return errMayStillRun(i)
 	case i.State == cluster.Failed && (i.Job != "" || state.Crowded(p.tx, i, i.Node) || HasLostVolume(p.tx, id)):
 		return nil
 	case i.Job != "":
@@ -275,7 +274,7 @@ func keep(tx store.Tx, r cluster.Restore, live Live) error {
 	case errors.Is(err, cluster.ErrOverQuota) && r.Source.Deletion != "":
 		return fmt.Errorf("cannot keep the present data as a snapshot (none is needed once the volume is detached, or after `ciao compose down`): %w", err)
 	case errors.Is(err, cluster.ErrOverQuota):
-		return fmt.Errorf("cannot keep the present data as a snapshot (--discard rolls back without one): %w", err)
+		return fmt.Errorf("cannot keep the present data as a snapshot (make room, or erase it for good with --discard): %w", err)
 	}
 	return err
 }

@@ -44,8 +44,30 @@ func Rollback(tx store.Tx, t Target, c Copy, options RollbackOptions) (cluster.R
 	if err != nil {
 		return r, err
 	}
-	r.Warnings = append(r.Warnings, t.rotatedSecrets(tx, c)...)
+	r.Warnings = slices.Concat(r.Warnings, t.mixedInstants(tx, c), t.rotatedSecrets(tx, c))
 	return t.replace(tx, c, r, options)
+}
+
+// CheckReachable refuses a target that an instance on a missing node is using. The instance itself
+// becomes missing only after a grace period, and the rollback would take effect when it returns.
+func (t Target) CheckReachable(r store.Reader) error {
+	var user cluster.Instance
+	if t.Instance != nil {
+		user = *t.Instance
+	} else {
+		user, _ = state.PeekInstance(r, t.Volumes[0].Instance)
+	}
+	if user.Desired != cluster.WantActive || user.State != cluster.Active && user.State != cluster.Missing {
+		return nil
+	}
+	if n, _ := state.Nodes.Get(r, user.Node); n.State == cluster.NodeMissing {
+		return errMayStillRun(user)
+	}
+	return nil
+}
+
+func errMayStillRun(i cluster.Instance) error {
+	return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost --restore`", i.Name)
 }
 
 // rotatedSecrets warns of the secrets of the data's writers that have changed since the copy.

@@ -12,19 +12,14 @@ import (
 // recoveryOfVolume returns the way to get a lost volume back.
 func (s Survey) recoveryOfVolume(v cluster.Volume) cluster.NextStep {
 	c, err := subject.Backups{Store: s.Store}.OfVolume(v)
-	copies := attention.Copies{Backup: c.Title, Mixed: errors.Is(err, cluster.ErrConflict), Deleted: s.deletedBackupOf(v.Tenant, v.LineageID())}
-	return attention.Recovery("volume", state.VolumeName(v), copies)
+	return attention.Recovery("volume", state.VolumeName(v), s.copiesOf(subject.VolumeTarget(v), c, err))
 }
 
-// deletedBackupOf names the newest intact backup of a lineage that can be undeleted, if any.
-func (s Survey) deletedBackupOf(tenant, lineage string) string {
-	var newest cluster.Backup
-	for b := range state.DeletedBackups.By(s.Store, state.ByLineage, state.LineageKey(tenant, lineage)) {
-		if b.State == cluster.CopyDeleted && b.Reason == "" && b.Taken.After(newest.Taken) {
-			newest = b
-		}
-	}
-	return newest.Name
+// copiesOf describes the result of choosing a backup for lost data.
+func (s Survey) copiesOf(data subject.Target, chosen subject.Copy, err error) attention.Copies {
+	partly, _ := errors.AsType[subject.PartlyRestoredError](err)
+	deleted := subject.Backups{Store: s.Store}.Deleted(data)
+	return attention.Copies{Backup: chosen.Title, Mixed: errors.Is(err, cluster.ErrConflict), Whole: partly.Command, Deleted: deleted}
 }
 
 // recoveryOfInstance returns the first step to get an instance's lost data back.
@@ -36,7 +31,7 @@ func (s Survey) recoveryOfInstance(i cluster.Instance) cluster.NextStep {
 			return s.recoveryOfVolume(v)
 		}
 	}
-	copies := attention.Copies{Backup: c.Title, Mixed: errors.Is(err, cluster.ErrConflict), Deleted: s.deletedBackupOf(i.Tenant, i.OwnLineage(cluster.Part{}))}
+	copies := s.copiesOf(subject.Target{Instance: &i}, c, err)
 	for d := range state.Deletions.By(s.Store, state.ByOriginal, i.ID) {
 		if d.Superseded && i.LeftData != nil && i.LeftData.Node == d.Node && !s.isMissing(d.Node) {
 			copies.Returned, copies.Cordoned = &d, s.cordoned(d.Node)

@@ -28,11 +28,11 @@ func (u *upRun) explain(name string, found cluster.Diagnosis) error {
 	switch count := u.project.Files.Services[u.entryOf(name)].Count; {
 	case found.Cause == cluster.CauseLocalData && count != nil && *count < present.Count:
 		return conflict("scaling %s from %d to %d would discard the data in a VOLUME of its image; to do so, use --force: "+
-			"--dry-run shows the instances, and `ciao undelete instance` brings one back", own, present.Count, *count)
+			"--dry-run shows the instances, and `ciao undelete instance NAME` brings one back", own, present.Count, *count)
 	case found.Cause == cluster.CauseLocalData:
 		return conflict("this change of %s would discard the data in a VOLUME of its image; to keep it, first run up with "+
 			"an unused volume at that path as the only change (an anonymous one for several replicas), which copies the data; "+
-			"to discard it, as with fewer replicas, use --force: --dry-run shows the instances, and `ciao undelete instance` brings one back", own)
+			"to discard it, as with fewer replicas, use --force: --dry-run shows the instances, and `ciao undelete instance NAME` brings one back", own)
 	case found.Cause != cluster.CauseClaimedVolume || !inProject || u.updates(other):
 		return nil
 	case includes(u.orphans, other.Name):

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,14 +88,20 @@ func (p *Project) checkReachable(ctx context.Context, needed func(api.Volume) bo
 				remedy = fmt.Sprintf("`ciao compose up --force` after removing its mount from the file, and then `ciao delete volume %s`", v.Name)
 			}
 		}
+		advised := cmp.Or(v.Attention, &cluster.Concern{}).Next.Command
 		switch {
-		case v.State == cluster.VolumeLost && v.BackedUp.IsZero():
+		case v.State == cluster.VolumeLost && v.BackedUp.IsZero() && !strings.HasPrefix(advised, "ciao undelete"):
 			problems = append(problems, conflict("volume %s is lost: %s; it has no usable backup (see `ciao list backups`), so bring that node back; "+
 				"only if that is impossible, give up the data with %s", v.Name, p.withNames(ctx, v.Reason), remedy))
 		case v.State == cluster.VolumeLost:
 			restore := "ciao rollback volume " + v.Name + " --to latest"
-			if v.Attention != nil && strings.HasPrefix(v.Attention.Next.Command, "ciao list") { // the user must choose
-				restore = v.Attention.Next.Command + "` and `ciao rollback volume " + v.Name + " --to BACKUP"
+			switch {
+			case strings.HasPrefix(advised, "ciao list"): // the user must choose
+				restore = advised + "` and `ciao rollback volume " + v.Name + " --to BACKUP"
+			case strings.HasPrefix(advised, "ciao undelete"):
+				restore = advised + "` and `" + restore
+			case strings.HasPrefix(advised, "ciao rollback"):
+				restore = advised
 			}
 			problems = append(problems, conflict("volume %s is lost: %s; bring that node back, or restore a backup with `%s`; "+
 				"only if neither is possible, give up the data with %s", v.Name, p.withNames(ctx, v.Reason), restore, remedy))
