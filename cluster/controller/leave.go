@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -83,9 +84,21 @@ func localData(r store.Reader, id string) []string {
 	return items
 }
 
+// checkNoReturnedData refuses to erase the data with which a lost node has returned. Nobody has
+// deleted that, and no move takes it.
+func checkNoReturnedData(r store.Reader, node string) error {
+	for d := range state.Deletions.All(r) {
+		if d.Node == node && d.Superseded && !d.Purging {
+			return state.Conflictf("it has returned with the data of %s, which may be newer than any backup; "+
+				"first undelete or purge the deletions that `ciao status --admin` lists", subject.Title(d.Subject))
+		}
+	}
+	return nil
+}
+
 // emptied returns an error if a node whose launcher has ended still has data or instances.
 func emptied(r store.Reader, n cluster.Node) error {
-	err := cluster.WouldLose(localData(r, n.ID))
+	err := cmp.Or(cluster.WouldLose(localData(r, n.ID)), checkNoReturnedData(r, n.ID))
 	if err == nil && occupied(r, n.ID) {
 		err = fmt.Errorf("%w: its launcher has stopped, and instances are recorded on it: start the launcher", cluster.ErrConflict)
 	}
@@ -99,7 +112,7 @@ func (c *Controller) drain(ctx context.Context, id string) (cluster.Node, error)
 	var staying []cluster.Stay
 	node, err := c.changeNode(ctx, id, nil, func(tx store.Tx, n *cluster.Node) (cluster.Event, error) {
 		staying, _ = c.staying(tx, *n)
-		refusal = cluster.WouldLose(localData(tx, id))
+		refusal = cmp.Or(cluster.WouldLose(localData(tx, id)), checkNoReturnedData(tx, id))
 		if refusal == nil {
 			refusal = cmp.Or(needSubstitute(tx, *n), needOtherIngressNode(tx, id))
 		}
@@ -137,7 +150,7 @@ func (c *Controller) drainWithData(ctx context.Context, id string, retry bool) (
 			evacuation.Request(&next, n.MoveOptions)
 		}
 		staying, remaining := c.staying(tx, next)
-		if refusal, moved = nil, false; !begun {
+		if refusal, moved = checkNoReturnedData(tx, id), false; refusal == nil && !begun {
 			refusal = checkLeaveWithData(tx, *n)
 		}
 		if refusal == nil && len(staying) > 0 && (!begun || remaining.Items == 0) {

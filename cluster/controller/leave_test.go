@@ -42,6 +42,26 @@ func (w *world) unattachedVolume() cluster.Volume {
 	return w.untilVolume("data", cluster.VolumeAvailable)
 }
 
+func TestLeaveKeepsReturnedData(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node := w.fake.order[0]
+		w.untilNode(node, cluster.NodeReady)
+		d := cluster.Deletion{ID: uuid.NewString(), Tenant: w.tenant.ID, Node: node, Superseded: true, Expires: time.Now().Add(time.Hour)}
+		d.Subject.Volumes = []cluster.Volume{{ID: uuid.NewString(), Name: "data"}}
+		w.write(func(tx store.Tx) error { return state.Deletions.Put(tx, d) })
+		refused := func(how Departure) {
+			if _, _, err := w.c.Leave(w.ctx, node, how); err == nil || !strings.Contains(err.Error(), "returned with the data of volume data") {
+				t.Errorf("%+v: %v", how, err)
+			}
+		}
+		refused(Departure{})
+		refused(Departure{WithData: true})
+		w.fake.disconnect(node)
+		w.untilNode(node, cluster.NodeMissing)
+		refused(Departure{})
+	})
+}
+
 func TestLeaveRefusesToLoseData(t *testing.T) {
 	for want, prepare := range map[string]func(*world){
 		"volume data of tenant red":               func(w *world) { w.unattachedVolume() },

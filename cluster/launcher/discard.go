@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/trash"
 )
 
 // All user data is deleted in this file, through the trash.
@@ -29,7 +30,7 @@ func (l *Launcher) discardVolume(ctx context.Context, o payload.VolumeOrder) (ke
 		return "", keeper.Delete(ctx, o.Volume.ID)
 	}
 	deletion := cmp.Or(o.Deletion, o.Volume.ID)
-	if has, err := l.config.Trash.DiscardVolume(ctx, o.Volume.ID, deletion, o.Disposal.Period()); !has {
+	if has, err := l.config.Trash.DiscardVolume(ctx, o.Volume.ID, deletion, retentionOf(o.Disposal)); !has {
 		return "", err
 	}
 	l.config.Trash.SetTenant(deletion, o.Tenant)
@@ -64,7 +65,7 @@ func (j *job) discardCarrier(ctx context.Context) error {
 			subject.Image = &r.Image.Content
 		}
 		deletion := cluster.Deletion{ID: r.Disposal.Deletion, Tenant: r.Tenant, Subject: cluster.Subject{Instance: subject}}
-		if err := config.Trash.DiscardRemains(ctx, deletion, r.Disposal.Period(), remains, source.Annex); err != nil {
+		if err := config.Trash.DiscardRemains(ctx, deletion, retentionOf(r.Disposal.Disposal), remains, source.Annex); err != nil {
 			return driver.Classify(err)
 		}
 	}
@@ -117,7 +118,7 @@ func (l *Launcher) discardWaiting(d payload.Delete) error {
 		id := uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s/%d", d.Instance, d.Generation)).String()
 		deletion := cluster.Deletion{ID: id, Subject: cluster.Subject{Instance: &cluster.Instance{ID: d.Instance}}}
 		noAnnex := func(context.Context) (string, error) { return "", syscall.EXDEV } // the data waits beside the trash
-		if err := l.config.Trash.DiscardRemains(l.life, deletion, d.Disposal.Period(), remains, noAnnex); err != nil {
+		if err := l.config.Trash.DiscardRemains(l.life, deletion, retentionOf(d.Disposal), remains, noAnnex); err != nil {
 			return err
 		}
 	}
@@ -167,4 +168,8 @@ func (l *Launcher) formerUse(id string) (tenant string, volume *payload.Volume) 
 		}
 	}
 	return "", nil
+}
+
+func retentionOf(d payload.Disposal) trash.Retention {
+	return trash.Retention{Period: d.Period(), Pinned: d.Pinned}
 }

@@ -12,6 +12,8 @@ import (
 type Disposal struct {
 	Purge bool          `cbor:"1,keyasint,omitempty" json:"purge,omitempty"`
 	Keep  time.Duration `cbor:"2,keyasint,omitempty" json:"keep,omitempty"`
+	// no user has deleted the data, so the node must not erase it to make room
+	Pinned bool `cbor:"3,keyasint,omitempty" json:"pinned,omitempty"`
 }
 
 // Period is how long the data is kept; zero if it is erased at once.

@@ -54,6 +54,8 @@ func TestKnownSequences(t *testing.T) {
 		"a rollback does not wait for a missing node": "compose up !; backup; kill shop-db-1; rollback instance shop-db-1 --to latest; refused not connected !",
 		"a later recovery does not mix instants": "edit cover data; compose up !; backup; backup --volume shop-cover; delete backup #2 !; " + lose +
 			" --restore; compose up; follow refusal !; rollback volume shop-data --to latest; refused from another instant !; compose up; follow refusal !; compose up !",
+		"a volume returns after a second loss": "compose up !; backup; edit logs; compose up !; " + lose + " --restore; " + lose +
+			" --restore; days 1; return; return; uncordon; follow reason !; compose up !",
 		"status prefers returned data to a backup": "compose up !; backup; " + lose + "; return; status ciao uncordon node-1 !; uncordon; " +
 			"status so undelete that !; follow status !; compose up !",
 		"status names the evacuated node of a volume": "edit cover; compose up !; compose down; kill shop-cover; evacuate --lost; return; compose up; status ciao uncordon node-1 !",

@@ -64,6 +64,8 @@ func Repository(r cluster.Repository, overdue bool) *cluster.Concern {
 		return concern(cluster.Warning, cluster.CauseOverdue, "its schedule never fires, because no such date exists", "", r.Rescheduled, show("Correct the day or month, or remove the schedule"))
 	case overdue && r.ReadOnly:
 		return concern(cluster.Warning, cluster.CauseOverdue, "its backups are overdue, because it is read-only", "", r.Succeeded, show("Take it over, or remove its schedule"))
+	case r.ReadOnly && r.Schedule != "" && r.Parent == "":
+		return concern(cluster.Warning, cluster.CauseBlocked, "it gets no backups, because it is read-only", "", time.Time{}, show("If no other cluster writes to it, take it over; or remove its schedule"))
 	case overdue:
 		return concern(cluster.Warning, cluster.CauseOverdue, "its backups are overdue", cmp.Or(r.Run.Reason, r.Reason), r.Succeeded, show(again))
 	case r.Reason != "":

@@ -39,10 +39,15 @@ func (keep retention) ofStray(v cluster.Volume, node string) retention {
 // ofCopy returns the retention of a node's copy of an instance's own data. A backup does not
 // shorten it, because the instance may have started empty, and been backed up since.
 func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string) retention {
-	if i.Node != node || supersededByRestore(view, i, node) {
+	if hasReturned(view, i, node) {
 		return max(keep, retention(copies.KeepUnreplaced))
 	}
 	return keep
+}
+
+// hasReturned reports whether a node's copy of an instance is one with which it has returned.
+func hasReturned(view store.Reader, i cluster.Instance, node string) bool {
+	return i.Node != node || supersededByRestore(view, i, node)
 }
 
 // supersededByRestore reports whether a node's copy of an instance predates the node's loss, and a
@@ -62,7 +67,9 @@ func (keep retention) ofInstance(view store.Reader, node, id string) payload.Dis
 	if err == nil {
 		keep = keep.ofCopy(view, i, node)
 	}
-	return keep.disposal(err != nil || state.KeepsOwnData(i, time.Duration(keep)))
+	disposal := keep.disposal(err != nil || state.KeepsOwnData(i, time.Duration(keep)))
+	disposal.Pinned = err == nil && !disposal.Purge && hasReturned(view, i, node)
+	return disposal
 }
 
 func (keep retention) keeps(v cluster.Volume) bool { return state.KeepsVolume(v, time.Duration(keep)) }
@@ -82,6 +89,7 @@ func (keep retention) strayOrder(view store.Reader, node, id string) payload.Vol
 	v, _ := state.Volumes.Get(view, id)
 	keep = keep.ofStray(v, node)
 	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Tenant: v.Tenant, Delete: true, Stray: true, Deletion: uuid.NewString(), Disposal: keep.disposal(true)}
+	order.Disposal.Pinned = superseded(v, node)
 	for d := range state.Deletions.By(view, state.ByOriginal, id) {
 		if d.Node == node && d.Subject.Instance == nil && !superseded(v, node) {
 			order.Deletion, order.Disposal = d.ID, keep.disposal(!d.Purging)
@@ -155,7 +163,7 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 		}
 	}
 	d := cluster.Deletion{ID: kept.Deletion, Tenant: i.Tenant, Node: node, Subject: cluster.Subject{Instance: &i}}
-	d.Superseded = err == nil && (i.Node != node || supersededByRestore(tx, i, node))
+	d.Superseded = err == nil && hasReturned(tx, i, node)
 	if left := i.LeftData; d.Superseded && left != nil && left.Node == node {
 		if state.IsHeld(i) { // its reason recommends a backup, which is older
 			i.Reason = "its data was lost with a node that has since returned; `ciao status` shows how to get it back"

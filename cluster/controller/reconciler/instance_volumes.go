@@ -120,15 +120,21 @@ func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Del
 
 // reunion is the remedy for an instance that was restored without a volume whose node has since
 // returned. It can follow that volume only if no other ties it to its present node.
-func reunion(view store.Reader, i cluster.Instance) string {
+func reunion(view store.Reader, i cluster.Instance, node string) string {
 	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
 		if v.Stays() && !v.Ephemeral && v.Node == i.Node {
-			returned, _ := state.Nodes.Get(view, i.LeftData.Node)
+			returned, _ := state.Nodes.Get(view, node)
 			return fmt.Sprintf("its other data was restored elsewhere, so run `ciao stop instance %s`, have an operator run `ciao move --instance %[1]s --to %s`, "+
 				"and undelete that node's newer data with --replace (see `ciao list deletions`)", i.Name, state.NodeName(returned))
 		}
 	}
-	return "`ciao undelete instance " + i.Name + " --replace` brings back the rest of that node's data"
+	ref := i.Name
+	for d := range state.Deletions.By(view, state.ByOriginal, i.ID) {
+		if d.Node == node && d.Superseded && i.LeftData.Node != node { // another lost node may return, too
+			ref = d.ID
+		}
+	}
+	return "`ciao undelete instance " + ref + " --replace` brings back the rest of that node's data"
 }
 
 // restoring returns the reason why an instance must wait for its data; empty if it may start.
@@ -138,8 +144,8 @@ func restoring(view store.Reader, i cluster.Instance) string {
 		case v.Restoring != "":
 		case v.State == cluster.VolumeLost:
 			return "waits until its lost volume " + state.VolumeName(v) + " is restored or detached"
-		case v.Stays() && v.Node != i.Node && i.LeftData != nil && i.LeftData.Node == v.Node:
-			return "its volume " + state.VolumeName(v) + " has returned with a lost node; " + reunion(view, i)
+		case v.Stays() && v.Node != i.Node && i.LeftData != nil:
+			return "its volume " + state.VolumeName(v) + " has returned with a lost node; " + reunion(view, i, v.Node)
 		}
 	}
 	restore, waits := state.RestoreOf(view, i)

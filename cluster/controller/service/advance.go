@@ -100,7 +100,7 @@ func misplaced(r store.Reader, i cluster.Instance, home string) bool {
 	if home == "" || i.Node == "" || i.Node == home {
 		return false
 	}
-	return i.LeftData == nil || i.LeftData.Node != home ||
+	return i.LeftData == nil ||
 		!slices.ContainsFunc(state.MountsOf(r, i.ID), func(m state.Mount) bool { return m.Volume.Stays() && m.Volume.Node == home })
 }
 

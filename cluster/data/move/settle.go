@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/storage/trash"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -196,7 +197,7 @@ func (m *Mover) placeVolume(ctx context.Context, a *attempt, id, staged string) 
 	}
 	if exists(m.volumeDirectory(id)) {
 		deletion := uuid.NewSHA1(uuid.Nil, []byte(a.ID+"/"+id)).String()
-		if _, err := m.config.Trash.DiscardVolume(ctx, id, deletion, cluster.DefaultKeepDeleted); err != nil {
+		if _, err := m.config.Trash.DiscardVolume(ctx, id, deletion, trash.Retention{Period: cluster.DefaultKeepDeleted}); err != nil {
 			return err
 		}
 	}

@@ -25,7 +25,7 @@ func (n *captureNode) withTrash(content []byte) string {
 	config.Trash, err = trash.Open(config.Volumes, nil)
 	require.NoError(n.t, errors.Join(err, os.MkdirAll(filepath.Join(n.directory, id, "files"), 0o700)))
 	require.NoError(n.t, os.WriteFile(filepath.Join(n.directory, id, "files/rows"), content, 0o600))
-	_, err = config.Trash.DiscardVolume(n.t.Context(), id, deletion, time.Hour)
+	_, err = config.Trash.DiscardVolume(n.t.Context(), id, deletion, trash.Retention{Period: time.Hour})
 	require.NoError(n.t, err)
 	return deletion
 }

@@ -35,7 +35,7 @@ func (j job) setAside(ctx context.Context, request task.SetAside) (result task.R
 		_, _, absent := j.Trash.Part(deletion, trash.VolumePart)
 		kept := absent == nil
 		if !kept && !committed {
-			if kept, err = j.Trash.DiscardVolume(ctx, volume, deletion, request.Keep); err != nil {
+			if kept, err = j.Trash.DiscardVolume(ctx, volume, deletion, trash.Retention{Period: request.Keep, Pinned: true}); err != nil {
 				return result, task.Interrupted(err) // the launcher may have discarded it at the same time
 			}
 		}

@@ -44,7 +44,7 @@ func TestOrderOfRelief(t *testing.T) {
 	bin, err := trash.Open(volumes, nil)
 	require.NoError(t, err)
 	require.NoError(t, volumes.Create(ctx, storage.Volume{ID: id, Content: cluster.ContentFiles, SizeMiB: 1}, storage.Origin{}))
-	_, err = bin.DiscardVolume(ctx, id, id, time.Hour)
+	_, err = bin.DiscardVolume(ctx, id, id, trash.Retention{Period: time.Hour})
 	require.NoError(t, err)
 	bin.SetTenant(id, "blue")
 	bin, err = trash.Open(volumes, nil) // as the next launcher does

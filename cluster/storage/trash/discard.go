@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
@@ -20,7 +19,7 @@ import (
 
 // DiscardVolume deletes an unused local volume, and keeps its data in the trash for a period; zero
 // purges it. It reports whether the trash has the data, even on a repeated call.
-func (t *Trash) DiscardVolume(ctx context.Context, id, deletion string, keep time.Duration) (kept bool, err error) {
+func (t *Trash) DiscardVolume(ctx context.Context, id, deletion string, keep Retention) (kept bool, err error) {
 	if !cluster.ValidID(deletion) {
 		return false, fmt.Errorf("deletion %q: %w: it is not an id", deletion, cluster.ErrInvalid)
 	}
@@ -38,7 +37,7 @@ func (t *Trash) DiscardVolume(ctx context.Context, id, deletion string, keep tim
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entries[deletion]
-	if err == nil && e != nil && keep == 0 {
+	if err == nil && e != nil && keep.Period == 0 {
 		e, err = nil, t.remove(e)
 	}
 	return err == nil && e != nil && !e.evicted, cluster.Wrap(err, "delete volume %s", id)
@@ -72,7 +71,7 @@ type Annex func(context.Context) (string, error)
 // DiscardRemains moves an instance's own data into the deletion d, whose ID, Tenant and Subject the
 // caller sets. After a crash, call it again with the remains that are left. Data that cannot be
 // renamed is left in place and not kept, because nothing may block a deletion.
-func (t *Trash) DiscardRemains(ctx context.Context, d cluster.Deletion, keep time.Duration, remains []storage.Remains, annex Annex) error {
+func (t *Trash) DiscardRemains(ctx context.Context, d cluster.Deletion, keep Retention, remains []storage.Remains, annex Annex) error {
 	if len(remains) == 0 {
 		return nil
 	}

@@ -156,7 +156,7 @@ func (t *Trash) evictable(path string) (directories []string) {
 }
 
 func (e *entry) canMakeRoomOn(device uint64) bool {
-	return !e.evicted && e.holds == 0 && e.disk.device == device
+	return !e.evicted && !e.pinned && e.holds == 0 && e.disk.device == device
 }
 
 // canFree reports whether a copy of the given size would fit if all deleted data were erased. It

@@ -14,7 +14,7 @@ type Kept struct {
 	Directories []string
 }
 
-// List returns the data that has not been erased.
+// List returns the data that is neither erased nor pinned.
 func (t *Trash) List() (all []Kept) {
 	if t == nil {
 		return nil
@@ -22,7 +22,7 @@ func (t *Trash) List() (all []Kept) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
-		if e.evicted {
+		if e.evicted || e.pinned {
 			continue
 		}
 		kept := Kept{e.tenant, e.disk.path, []string{t.path(e)}}

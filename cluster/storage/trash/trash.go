@@ -30,6 +30,7 @@ import (
 //	ID.DELETED.EXPIRES/               a volume's directory, with its tenant in deletion.json
 //	ID.DELETED.EXPIRES/deletion.json  or an instance, and the list of its parts
 //	ID.DELETED.EXPIRES/0, 1, …        its parts; a symbolic link if one is on another file system
+//	ID.DELETED.EXPIRES.pinned/        like the above, but never evicted
 //	ID.DELETED.EXPIRES.evicted/       erased early; the empty directory stays, so that controllers learn of it
 //	ID.DELETED.EXPIRES.gone/          being erased
 //
@@ -57,7 +58,7 @@ type Trash struct {
 type entry struct {
 	id               string
 	deleted, expires time.Time
-	evicted          bool
+	evicted, pinned  bool
 	tenant           string // empty if unknown
 	instance         string
 	image            string     // the digest of the cached image that its disk has a symbolic link to
@@ -68,6 +69,7 @@ type entry struct {
 const (
 	area          = "trash"
 	evictedSuffix = ".evicted"
+	pinnedSuffix  = ".pinned"
 	goneSuffix    = ".gone"
 	recordFile    = "deletion.json"
 )
@@ -75,13 +77,22 @@ const (
 // VolumePart is the id of a deleted volume's only part.
 const VolumePart = "."
 
-func newEntry(id string, keep time.Duration) *entry {
+// Retention says how data is kept.
+type Retention struct {
+	Period time.Duration
+	Pinned bool // it is not evicted when its disk is short of space
+}
+
+func newEntry(id string, keep Retention) *entry {
 	now := time.Now()
-	return &entry{id: id, deleted: now, expires: now.Add(keep)}
+	return &entry{id: id, deleted: now, expires: now.Add(keep.Period), pinned: keep.Pinned}
 }
 
 func (e *entry) name() string {
 	name := fmt.Sprintf("%s.%d.%d", e.id, e.deleted.UnixNano(), e.expires.UnixNano())
+	if e.pinned {
+		name += pinnedSuffix
+	}
 	if e.evicted {
 		name += evictedSuffix
 	}
@@ -90,13 +101,14 @@ func (e *entry) name() string {
 
 func parseEntry(name string) (*entry, bool) {
 	name, evicted := strings.CutSuffix(name, evictedSuffix)
+	name, pinned := strings.CutSuffix(name, pinnedSuffix)
 	fields := strings.Split(name, ".")
 	if len(fields) != 3 || !cluster.ValidID(fields[0]) {
 		return nil, false
 	}
 	deleted, first := strconv.ParseInt(fields[1], 10, 64)
 	expires, second := strconv.ParseInt(fields[2], 10, 64)
-	return &entry{id: fields[0], deleted: time.Unix(0, deleted), expires: time.Unix(0, expires), evicted: evicted}, first == nil && second == nil
+	return &entry{id: fields[0], deleted: time.Unix(0, deleted), expires: time.Unix(0, expires), evicted: evicted, pinned: pinned}, first == nil && second == nil
 }
 
 // Open returns the trash of a node's volumes. Nothing is erased until Run or MakeRoom is called.

@@ -74,7 +74,7 @@ func (b *bench) deleteVolume(text string, keep time.Duration) string {
 	id, deletion := uuid.NewString(), uuid.NewString()
 	b.write(filepath.Join(b.root, "volumes", id, "files"), text)
 	for range 2 {
-		kept, err := b.DiscardVolume(b.Context(), id, deletion, keep)
+		kept, err := b.DiscardVolume(b.Context(), id, deletion, Retention{Period: keep})
 		if _, found := b.volumes.Find(b.Context(), id); err != nil || kept != (keep > 0) || !errors.Is(found, cluster.ErrNotFound) {
 			b.Fatalf("kept: %t, %v; the volume: %v", kept, err, found)
 		}
@@ -149,6 +149,20 @@ func TestOldestDataMakesRoom(t *testing.T) {
 	if !slices.Contains(b.Evicted(), held) {
 		t.Error("Run has not kept the reserve free")
 	}
+}
+
+func TestPinnedDataOnlyExpires(t *testing.T) {
+	b, id := newBench(t), uuid.NewString()
+	b.write(filepath.Join(b.root, "volumes", id, "files"), "pinned")
+	_, err := b.DiscardVolume(t.Context(), id, id, Retention{Period: time.Hour, Pinned: true})
+	require.NoError(t, err)
+	b.deleteVolume("deleted", time.Hour)
+	b.restart()
+	b.room = -999
+	b.Relieve(t.Context())
+	b.has("pinned")
+	b.expire(time.Now().Add(2 * time.Hour))
+	b.has()
 }
 
 func TestWriteIsRepeatedOnlyIfItWillFit(t *testing.T) {
@@ -228,7 +242,7 @@ func TestNewVolumeEvictsOnlyIfItWillFit(t *testing.T) {
 		b := &bench{T: t, Trash: bin}
 		deleted, image := uuid.NewString(), storage.Image{Path: filepath.Join(directory, "data"), Format: cluster.FormatRaw}
 		b.write(filepath.Join(directory, deleted, "files"), strings.Repeat("x", 14<<20))
-		_, err = b.DiscardVolume(t.Context(), deleted, uuid.NewString(), time.Hour)
+		_, err = b.DiscardVolume(t.Context(), deleted, uuid.NewString(), Retention{Period: time.Hour})
 		require.NoError(t, err)
 		b.write(directory, strings.Repeat("x", c.sourceMiB<<20))
 		require.NoError(t, os.Truncate(image.Path, 1<<30))
@@ -243,10 +257,10 @@ func TestInterruptedDiscardContinues(t *testing.T) {
 	b := newBench(t)
 	d := deletionOf("db")
 	logs, rows := remainsAt("/logs", b.write(filepath.Join(b.root, "a"), "logs")), remainsAt("/rows", b.write(filepath.Join(b.root, "b"), "rows"))
-	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, []storage.Remains{logs}, nil))
+	require.NoError(t, b.DiscardRemains(t.Context(), d, Retention{Period: time.Hour}, []storage.Remains{logs}, nil))
 	b.restart()
 	logs = remainsAt("/logs", b.write(filepath.Join(b.root, "a"), "replaced"))
-	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, []storage.Remains{rows, logs}, nil))
+	require.NoError(t, b.DiscardRemains(t.Context(), d, Retention{Period: time.Hour}, []storage.Remains{rows, logs}, nil))
 	b.restart()
 	kept, found := b.OfInstance("db")
 	if !found || kept.ID != d.ID || len(kept.Parts) != 2 {
@@ -267,10 +281,10 @@ func TestDataOnAnotherFileSystem(t *testing.T) {
 	}
 	near, d := b.deleteVolume("near", time.Hour), deletionOf("db")
 	remains := []storage.Remains{remainsAt("/rows", b.write(filepath.Join(other, "volume"), "rows"))}
-	if err := b.DiscardRemains(t.Context(), d, time.Hour, remains, func(context.Context) (string, error) { return "", syscall.EIO }); err == nil {
+	if err := b.DiscardRemains(t.Context(), d, Retention{Period: time.Hour}, remains, func(context.Context) (string, error) { return "", syscall.EIO }); err == nil {
 		t.Fatal("the data was given up although a retry can keep it")
 	}
-	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, remains, func(context.Context) (string, error) { return other, nil }))
+	require.NoError(t, b.DiscardRemains(t.Context(), d, Retention{Period: time.Hour}, remains, func(context.Context) (string, error) { return other, nil }))
 	b.restart()
 	if directory, elsewhere, _ := b.Part(d.ID, "0"); !elsewhere || !strings.HasPrefix(directory, other) || b.read(d.ID, "0") != "rows" {
 		t.Fatalf("the part is in %s", directory)
@@ -335,7 +349,7 @@ func TestOpenWritesNothing(t *testing.T) {
 
 func TestRemoveErasesAnnexes(t *testing.T) {
 	b := newBench(t)
-	part := filepath.Join(b.directory, newEntry(uuid.NewString(), time.Hour).name(), "0")
+	part := filepath.Join(b.directory, newEntry(uuid.NewString(), Retention{Period: time.Hour}).name(), "0")
 	require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(part), 0o700), os.Symlink(b.write(filepath.Join(b.root, "annex"), "rows"), part)))
 	require.NoError(t, Remove(filepath.Join(b.root, "volumes")))
 	b.has()
@@ -347,7 +361,7 @@ func TestLinkedImageIsNeededUntilItsDiskIsErased(t *testing.T) {
 	d.Subject.Instance.Image = &cluster.ImageContent{Digest: "digest"}
 	require.NoError(t, errors.Join(os.Symlink(filepath.Join(b.root, "cached"), base), os.WriteFile(overlay, nil, 0o600)))
 	files := []storage.RemainingFile{{Path: base, Kind: storage.RemainingQcow2Base}, {Path: overlay, Kind: storage.RemainingOverlay}}
-	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, []storage.Remains{{Role: cluster.PartRootDisk, Files: files}}, nil))
+	require.NoError(t, b.DiscardRemains(t.Context(), d, Retention{Period: time.Hour}, []storage.Remains{{Role: cluster.PartRootDisk, Files: files}}, nil))
 	for range 2 {
 		if !b.NeedsImage("digest") || b.NeedsImage("other") {
 			t.Fatal("the wrong image is needed")
