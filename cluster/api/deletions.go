@@ -28,7 +28,7 @@ type Deletion struct {
 // Undelete undoes a deletion.
 type Undelete struct {
 	As      string `json:"as,omitempty" maxLength:"63" doc:"a new name"`
-	Replace bool   `json:"replace,omitempty" doc:"delete what has its name, or the new name, now; a volume in use is rolled back instead"`
+	Replace bool   `json:"replace,omitempty" doc:"delete what has its name now; a volume in use is rolled back instead"`
 }
 
 // Undeleted is the result of Undelete.

@@ -88,7 +88,7 @@ func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
 		BashComplete: s.completeAll(deletedOf(word)),
 		Flags: append(ignoredFlags("wait"),
 			&cli.StringFlag{Name: "as", Destination: &request.As, Action: terminal.NotEmpty("as"), Usage: "give it this `NAME`"},
-			&cli.BoolFlag{Name: "replace", Destination: &request.Replace, Usage: "take the place of the one that has its name, or the name of --as"},
+			&cli.BoolFlag{Name: "replace", Destination: &request.Replace, Usage: "take the place of the one that has its name now"},
 		),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			if request.As != "" && len(args) > 1 {

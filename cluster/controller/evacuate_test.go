@@ -258,6 +258,8 @@ func TestStartThatMaintenanceRefusesKeepsItsGeneration(t *testing.T) {
 		node := w.fake.order[0]
 		w.containers(containerSpec(), "db")
 		w.stopAndWait("db")
+		w.reportImageVolumes("db", cluster.HasImageVolumes)
+		w.untilNode(w.fake.addNode(2), cluster.NodeReady)
 		w.evacuate(node, false)
 		w.untilNode(node, cluster.NodeMaintenance)
 		id := w.instances()[0].ID

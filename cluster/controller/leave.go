@@ -90,7 +90,7 @@ func checkNoReturnedData(r store.Reader, node string) error {
 	for d := range state.Deletions.All(r) {
 		if d.Node == node && d.Superseded && !d.Purging {
 			return state.Conflictf("it has returned with the data of %s, which may be newer than any backup; "+
-				"first undelete or purge the deletions that `ciao status --admin` lists", subject.Title(d.Subject))
+				"undelete what is needed of the deletions that `ciao status --admin` lists, and then purge them", subject.Title(d.Subject))
 		}
 	}
 	return nil

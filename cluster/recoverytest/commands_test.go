@@ -59,6 +59,10 @@ func (w *world) run(line string) error {
 		days, err := strconv.Atoi(c.word(1))
 		w.passDays(days)
 		return err
+	case "slow-restores":
+		defer w.oracle.lock()()
+		w.fleet.slowRestores = true
+		return nil
 	case "new-leader":
 		w.resign()
 		w.lead()

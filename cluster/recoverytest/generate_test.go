@@ -47,6 +47,9 @@ var symbol = regexp.MustCompile(`[A-Z]+`)
 // generate returns the steps of a seed.
 func generate(seed int) []string {
 	random, text := rand.New(rand.NewPCG(uint64(seed), 0)), "SEQUENCE"
+	if seed%4 == 0 {
+		text = "slow-restores; " + text
+	}
 	for symbol.MatchString(text) {
 		text = symbol.ReplaceAllStringFunc(text, func(name string) string { return grammar[name][random.IntN(len(grammar[name]))] })
 	}

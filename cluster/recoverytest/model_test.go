@@ -56,13 +56,15 @@ func TestKnownSequences(t *testing.T) {
 			" --restore; compose up; follow refusal !; rollback volume shop-data --to latest; refused from another instant !; compose up; follow refusal !; compose up !",
 		"a volume returns after a second loss": "compose up !; backup; edit logs; compose up !; " + lose + " --restore; " + lose +
 			" --restore; days 1; return; return; uncordon; follow reason !; compose up !",
+		"a restore does not wait for a lost volume": "slow-restores; edit data; compose up !; backup; edit logs; compose up !; " + lose +
+			" --restore !; edit logs; compose up --force !",
 		"status prefers returned data to a backup": "compose up !; backup; " + lose + "; return; status ciao uncordon node-1 !; uncordon; " +
 			"status so undelete that !; follow status !; compose up !",
 		"status names the evacuated node of a volume": "edit cover; compose up !; compose down; kill shop-cover; evacuate --lost; return; compose up; status ciao uncordon node-1 !",
 		"a returned VOLUME is inspected, and then used": "compose up !; backup; " + lose + " --restore !; return; uncordon; undelete instance shop-db-1 --as old !; " +
-			"undelete instance shop-db-1 --replace; follow refusal !; undelete instance old --as shop-db-1 --replace !; compose up !",
+			"undelete instance shop-db-1 --replace !; compose up !",
 		"a returned volume is inspected, and then used": "edit cover; compose up !; backup; " + lose + " --restore !; return; uncordon; undelete volume shop-cover --as old !; " +
-			"compose down; undelete volume shop-cover --replace; follow refusal !; undelete volume old --as shop-cover --replace !; compose up !",
+			"compose down; undelete volume shop-cover --replace !; compose up !",
 		"a VOLUME that was deleted while lost returns to its service": "compose up !; backup; " + lose + "; compose down -v !; compose up !; return; uncordon; " +
 			"undelete instance shop-db-1 --replace !; compose up !",
 		"status recommends a deleted backup of a volume": "edit cover; compose up !; backup; delete backup #1 !; " + lose + "; follow status !; follow status !; compose up !",

@@ -27,6 +27,8 @@ const databaseImage, volumePath = "database:1", "/db"
 // fleet simulates the scheduler, the nodes and the agents of their CNCIs. Its first node only runs
 // CNCIs, and never fails.
 type fleet struct {
+	slowRestores bool // they outlast the pause after which a service restarts a failed instance
+
 	oracle *oracle // whose lock also guards the fleet
 	frames chan func()
 

@@ -20,8 +20,11 @@ import (
 func (f *fleet) runTask(ctx context.Context, id string, request task.Request, _ task.Report) (result task.Result, err error) {
 	n := f.node(id)
 	unlock := f.oracle.lock()
-	deaths := n.deaths
+	deaths, slow := n.deaths, f.slowRestores
 	unlock()
+	if slow && request.Restore != nil {
+		loop.Sleep(ctx, 6*time.Second)
+	}
 	half := func(then func()) bool {
 		loop.Sleep(ctx, time.Second/2)
 		defer f.oracle.lock()()
@@ -164,7 +167,9 @@ func (f *fleet) restore(n *node, request task.Restore) error {
 		}
 		in[id] = f.oracle.restore(n, id, d, from)
 	}
-	delete(n.trash, source)
+	if !request.KeepDeletion {
+		delete(n.trash, source)
+	}
 	n.restores[request.ID] = true
 	return nil
 }

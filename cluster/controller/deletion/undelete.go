@@ -23,8 +23,8 @@ type Request struct {
 	Noun   string // "volume" or "instance"
 	Ref    string // a deletion's id, or the name or id of a subject for its newest deletion
 	As     string // another name
-	// Replace deletes the volume or instance that now has the name, or the name As. A volume in use
-	// is rolled back instead.
+	// Replace deletes the volume or instance that now has the name. A volume in use is rolled back
+	// instead.
 	Replace bool
 }
 
@@ -46,6 +46,7 @@ func Undelete(ctx context.Context, transact Transact, site state.Site, request R
 	var problems cluster.Problems
 	problems.AddIf(request.Tenant == state.Operator, "tenant", "deleted data belongs to a tenant; act as one")
 	problems.AddIf(request.As != "" && !cluster.ValidName(request.As), "as", "must be 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end")
+	problems.AddIf(request.As != "" && request.Replace, "replace", "cannot be combined with another name")
 	if err := problems.Err(); err != nil {
 		return result, err
 	}
@@ -76,9 +77,6 @@ type undeletion struct {
 
 func (u *undeletion) run() (Result, error) {
 	d, err := Find(u.tx, u.Tenant, u.Noun, u.Ref)
-	if errors.Is(err, cluster.ErrNotFound) {
-		err = cmp.Or(u.checkUndeletedAs(), err)
-	}
 	if err != nil {
 		return Result{}, err
 	}
@@ -89,11 +87,6 @@ func (u *undeletion) run() (Result, error) {
 	result := Result{Deletion: d, Name: cmp.Or(u.As, name)}
 	if err := cmp.Or(subject.CheckUnused(u.tx, d.Tenant, d.ID), checkNode(u.tx, d)); err != nil {
 		return result, state.Final(fmt.Errorf("deleted %s: %w", subject.Title(d.Subject), err))
-	}
-	if u.Replace {
-		if err := u.reassign(&result.Deletion, result.Name); err != nil {
-			return result, err
-		}
 	}
 	if d.Subject.Instance != nil {
 		return result, u.instance(&result)
@@ -212,13 +205,18 @@ func (u *undeletion) volumeInCeph(result *Result) error {
 }
 
 func (u *undeletion) instance(result *Result) error {
+	present, err := state.Instances.Find(u.tx, u.Tenant, result.Name)
+	// An instance that was deleted while its node was lost has no service, because nodes know none.
+	if old := *result.Deletion.Subject.Instance; u.Replace && old.Service == "" && present.Service != "" {
+		old.Service, old.Number = present.Service, present.Number
+		result.Deletion.Subject.Instance = &old
+	}
 	d := result.Deletion
 	member := d.Subject.Instance.Service != "" && result.Name == d.Subject.Instance.Name
 	from, warnings := u.copyOf(d)
 	if err := subject.CheckVolumesOf(u.tx, from); !member && err != nil {
 		return err
 	}
-	present, err := state.Instances.Find(u.tx, u.Tenant, result.Name)
 	switch {
 	case member && len(from.Parts) == 0:
 		return state.Conflictf("volumes covered all VOLUME data of instance %s; to read that, undelete it with --as while its service has the volumes", result.Name)
@@ -255,7 +253,7 @@ func (u *undeletion) copyOf(d cluster.Deletion) (from subject.Copy, warnings []s
 	from, id := subject.FromDeletion(d), d.Subject.Instance.ID
 	from.Subject.Volumes = slices.DeleteFunc(slices.Clone(d.Subject.Volumes), func(old cluster.Volume) bool {
 		v, exists := state.PeekVolume(u.tx, u.Tenant, cmp.Or(old.Name, old.ID))
-		without := u.As != "" && !(u.Replace && d.Subject.Instance.Service != "") && !old.Ephemeral && (!exists || v.Instance != "" || v.Stays() && v.Node != d.Node)
+		without := u.As != "" && !old.Ephemeral && (!exists || v.Instance != "" || v.Stays() && v.Node != d.Node)
 		if without {
 			warnings = append(warnings, fmt.Sprintf("it does not get volume %s, which is gone, in use or on another node", state.VolumeName(old)))
 		}

@@ -119,7 +119,7 @@ func (s situation) awaits(i cluster.Instance) bool {
 		return false
 	}
 	unplaced := slices.ContainsFunc(s.volumes, func(v cluster.Volume) bool { return !v.Shared() && v.Node == "" })
-	return i.ID == s.restore.Instance || unplaced && !slices.Contains(s.stranded, i.ID)
+	return (i.ID == s.restore.Instance || unplaced) && !slices.Contains(s.stranded, i.ID)
 }
 
 func detail(reason string) string {

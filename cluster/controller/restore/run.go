@@ -155,7 +155,7 @@ func markDamaged(tx store.Tx, backup string, failure error) error {
 }
 
 func (l *runner) request(view store.Reader, r cluster.Restore) (task.Request, error) {
-	what := &task.Restore{ID: r.ID, Source: r.Source, Instance: r.Instance, Parts: r.Parts}
+	what := &task.Restore{ID: r.ID, Source: r.Source, Instance: r.Instance, Parts: r.Parts, KeepDeletion: subject.KeepsDeletion(view, r)}
 	request := task.Request{Key: r.ID, Tenant: r.Tenant, Restore: what}
 	if err := subject.CheckNode(view, r.Node, state.RestoreFeature(r.Source)); err != nil || r.Source.Backup == "" {
 		return request, err

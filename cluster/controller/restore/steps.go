@@ -168,6 +168,9 @@ func (s *situation) succeed(tx store.Tx, warnings []string) error {
 		s.changeVolumes(tx, func(v *cluster.Volume) { v.Restoring, v.Made = "", true }),
 		changeInstance(tx, r.Instance, func(i *cluster.Instance) {
 			i.Restoring, i.Node, i.Bound = "", r.Node, true
+			if slices.Contains(s.stranded, i.ID) { // while pending, it would be withdrawn from that node
+				state.Enter(i, cluster.Failed, "one of its volumes is lost", r.Finished)
+			}
 			if left := i.LeftData; left != nil {
 				i.LeftData = &cluster.LeftData{Node: left.Node, Lineages: left.Lineages}
 			}

@@ -31,6 +31,7 @@ type Copy struct {
 	arriving   string   // of a snapshot
 	repository string   // of a backup
 	run        uint64   // of a backup
+	returned   bool     // it is the data with which a lost node has returned
 	damaged    bool     // it is in a damaged repository
 	warnings   []string // why it was chosen over newer copies
 }
@@ -55,7 +56,7 @@ func FromBackup(b cluster.Backup) Copy {
 func FromDeletion(d cluster.Deletion) Copy {
 	c := Copy{
 		Source: cluster.RestoreSource{Deletion: d.ID}, Tenant: d.Tenant, Title: "deleted " + Title(d.Subject), Node: d.Node,
-		Subject: d.Subject, Parts: d.Parts, Taken: d.Deleted, state: cluster.CopyReady,
+		Subject: d.Subject, Parts: d.Parts, Taken: d.Deleted, state: cluster.CopyReady, returned: d.Superseded,
 	}
 	if d.Purging {
 		c.state = cluster.CopyDeleting

@@ -63,7 +63,7 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 		Ephemeral: ephemeral,
 		Created:   time.Now().UTC(),
 	}
-	if c.Source.Deletion != "" {
+	if c.passesLineageTo("volume " + state.VolumeName(v)) {
 		v.Lineage = FreeLineage(tx, c.Tenant, c.Subject.LineageOf(part))
 	}
 	for _, old := range c.Subject.Volumes {
@@ -341,7 +341,7 @@ func (b *builder) admit() (cluster.Instance, error) {
 		i.Labels, i.DNSName = b.old.Labels, b.old.DNSName
 	}
 	for _, p := range b.restore.Parts {
-		if lineage := b.Subject.LineageOf(p); b.Source.Deletion != "" && isOwn(p) && lineage != "" {
+		if lineage := b.Subject.LineageOf(p); b.passesLineageTo("instance "+i.Name) && isOwn(p) && lineage != "" {
 			state.SetOwnLineage(i, p, FreeLineage(b.tx, b.Tenant, lineage))
 		}
 	}

@@ -67,6 +67,20 @@ func GiveAwaited(tx store.Tx, tenant, name string) error {
 	return cmp.Or(err, Inherit(tx, r))
 }
 
+// passesLineageTo reports whether the copy is deleted data that continues as the titled target.
+// Returned data that gets another name does not: the user inspects it, and may then want it back
+// under its own name.
+func (c Copy) passesLineageTo(target string) bool {
+	return c.Source.Deletion != "" && (!c.returned || target == Title(c.Subject))
+}
+
+// KeepsDeletion reports whether a restore copies deleted data, instead of taking it. Nodes from
+// before FeatureReadCopies always take it.
+func KeepsDeletion(view store.Reader, r cluster.Restore) bool {
+	d := state.Deletions.Peek(view, r.Source.Deletion)
+	return d != nil && !FromDeletion(*d).passesLineageTo(r.Target) && state.NodeHas(view, d.Node, cluster.FeatureReadCopies)
+}
+
 // Consume removes the restored parts from a successful restore's source, if that is a deletion. It
 // purges the deletion when no part is left.
 func Consume(tx store.Tx, r cluster.Restore) error {
@@ -74,7 +88,9 @@ func Consume(tx store.Tx, r cluster.Restore) error {
 	if err != nil || d.Purging || len(r.Parts) == 0 {
 		return nil
 	}
-	d.Awaited = false
+	if d.Awaited = false; KeepsDeletion(tx, r) {
+		return state.Deletions.Put(tx, d)
+	}
 	d.Parts = slices.DeleteFunc(slices.Clone(d.Parts), func(p cluster.Part) bool {
 		return p.Role == cluster.PartVariables || slices.ContainsFunc(r.Parts, func(taken cluster.Part) bool { return taken.ID == p.ID })
 	})

@@ -182,7 +182,9 @@ func formerGroup(r store.Reader, v cluster.Volume, copies []Copy) Target {
 		}
 	}
 	for _, c := range copies {
-		if _, found := c.partWith(v.LineageID()); !found || c.Subject.Instance == nil {
+		part, found := c.partWith(v.LineageID())
+		readOnly := func(old cluster.Volume) bool { return old.ID == part.Volume && !Writes(c.Subject.Instance.ID, old) }
+		if !found || c.Subject.Instance == nil || slices.ContainsFunc(c.Subject.Volumes, readOnly) {
 			continue
 		}
 		for _, old := range c.Subject.Volumes {

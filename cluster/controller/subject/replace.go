@@ -223,9 +223,7 @@ func (p *replacement) stop(id string) error {
 	i, found := state.PeekInstance(p.tx, id)
 	switch {
 	case id == p.owner && IsHeld(i):
-		if release(&i, time.Now().UTC()); i.State == cluster.Pending && HasLostVolume(p.tx, id) {
-			state.Enter(&i, cluster.Failed, "one of its volumes is lost", time.Now().UTC())
-		}
+		release(&i, time.Now().UTC())
 	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil
 	case i.State == cluster.Missing:

@@ -95,12 +95,12 @@ func (r *reporter) add(e Entry) {
 	}
 }
 
-// fold adds an entry, or counts it in the tenant's first one of the same kind, cause and severity.
+// fold adds an entry, or counts it in the tenant's first with its kind, cause, severity and advice.
 func (r *reporter) fold(e Entry) {
 	if e.Concern == nil {
 		return
 	}
-	key := likeness{kind: e.Kind, tenant: e.Tenant, cause: e.Cause, severity: e.Severity}
+	key := likeness{kind: e.Kind, tenant: e.Tenant, cause: e.Cause, severity: e.Severity, origin: e.Next.Advice}
 	if at, found := r.folded[key]; found {
 		r.Entries[at].Similar++
 		return

@@ -17,6 +17,8 @@ type Restore struct {
 	Parts      []cluster.Part        `json:"parts"` // as in cluster.Restore
 	// deletions that must not be evicted to make room for the restore
 	Spare []string `json:"spare,omitempty"`
+	// copy the source, which is a deletion, and leave it in the trash
+	KeepDeletion bool `json:"keep_deletion,omitempty"`
 }
 
 // SetAside precedes a restore of targets that are new or were lost. It moves the node's copies of

@@ -19,15 +19,15 @@ import (
 // a volume, or a disk that must be converted.
 type deletedPart struct {
 	directory  string
-	elsewhere  bool // on a different file system from the volumes
+	mustCopy   bool // it stays in the trash, or is on a different file system from the volumes
 	disk, base storage.File
 }
 
-func (j job) findDeleted(deletion string, part cluster.Part) (deletedPart, error) {
+func (j job) findDeleted(request task.Restore, part cluster.Part) (deletedPart, error) {
 	if part.ID == "" {
 		part.ID = trash.VolumePart
 	}
-	from, elsewhere, err := j.Trash.Part(deletion, part.ID)
+	from, elsewhere, err := j.Trash.Part(request.Source.Deletion, part.ID)
 	if err != nil {
 		return deletedPart{}, err
 	}
@@ -47,7 +47,7 @@ func (j job) findDeleted(deletion string, part cluster.Part) (deletedPart, error
 	whole := part.Content == cluster.ContentFiles && isDirectory || part.Content == cluster.ContentDisk && isDisk
 	switch {
 	case whole:
-		return deletedPart{directory: from, elsewhere: elsewhere}, nil
+		return deletedPart{directory: from, mustCopy: elsewhere || request.KeepDeletion}, nil
 	case isRaw:
 		return deletedPart{disk: raw}, nil
 	case isOverlay && hasBase:
@@ -61,12 +61,12 @@ func (j job) findDeleted(deletion string, part cluster.Part) (deletedPart, error
 // fetchDeletion returns a directory that holds a part of a deletion, in the layout of a volume. If
 // the part can be renamed into place, that is its directory in the trash. Otherwise the part is
 // copied to the given empty directory. Either way the trash keeps the data until the commit.
-func (j job) fetchDeletion(ctx context.Context, deletion string, part cluster.Part, directory string) (string, error) {
-	from, err := j.findDeleted(deletion, part)
+func (j job) fetchDeletion(ctx context.Context, request task.Restore, part cluster.Part, directory string) (string, error) {
+	from, err := j.findDeleted(request, part)
 	switch {
 	case err != nil:
 		return "", err
-	case from.elsewhere:
+	case from.mustCopy:
 		return directory, j.copyPart(ctx, from.directory, directory, part)
 	case from.directory != "":
 		return from.directory, nil
@@ -76,12 +76,12 @@ func (j job) fetchDeletion(ctx context.Context, deletion string, part cluster.Pa
 }
 
 // measureDeletion estimates the disk space that fetchDeletion needs.
-func (j job) measureDeletion(ctx context.Context, deletion string, part cluster.Part) (int64, error) {
-	from, err := j.findDeleted(deletion, part)
+func (j job) measureDeletion(ctx context.Context, request task.Restore, part cluster.Part) (int64, error) {
+	from, err := j.findDeleted(request, part)
 	switch {
 	case err != nil:
 		return 0, err
-	case from.elsewhere:
+	case from.mustCopy:
 		return usage.Allocated(from.directory), nil
 	case from.directory != "":
 		return 0, nil

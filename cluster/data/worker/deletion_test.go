@@ -57,8 +57,8 @@ func TestInterruptedUndeleteOutlivesTheTrash(t *testing.T) {
 func TestReplacedDataDoesNotEnterTheTrash(t *testing.T) {
 	n := newCaptureNode(t, t.TempDir())
 	request := task.Restore{Source: cluster.RestoreSource{Deletion: n.withTrash([]byte("precious"))}, Parts: n.what.Volumes[:1]}
-	for _, want := range []error{nil, cluster.ErrNotFound} {
-		request.ID = uuid.NewString()
+	for k, want := range []error{nil, nil, cluster.ErrNotFound} {
+		request.ID, request.KeepDeletion = uuid.NewString(), k == 0
 		_, err := n.job("t").restore(t.Context(), request)
 		if rows, _ := os.ReadFile(n.places[0] + "/rows"); !errors.Is(err, want) || string(rows) != "precious" {
 			t.Fatalf("got %v, want %v; the volume has %q", err, want, rows)

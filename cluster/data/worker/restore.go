@@ -230,7 +230,7 @@ func (j job) stagePart(ctx context.Context, request task.Restore, staged *staged
 		err = j.fetchSnapshot(ctx, request.Source.Snapshot, part, directory)
 	case request.Source.Deletion != "":
 		var from string
-		if from, err = j.fetchDeletion(ctx, request.Source.Deletion, part, directory); err == nil && from != directory {
+		if from, err = j.fetchDeletion(ctx, request, part, directory); err == nil && from != directory {
 			staged.From, directory = from, from
 		}
 	case request.Repository != nil:

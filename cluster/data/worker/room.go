@@ -85,7 +85,7 @@ func (j job) measureRestore(ctx context.Context, request task.Restore, parts []s
 			directory, _, err = j.findSnapshot(source.Snapshot)
 			bytes = usage.Allocated(filepath.Join(directory, part.ID))
 		case source.Deletion != "":
-			bytes, err = j.measureDeletion(ctx, source.Deletion, part.Part)
+			bytes, err = j.measureDeletion(ctx, request, part.Part)
 		case request.Repository != nil:
 			bytes, err = j.measureBackup(ctx, *request.Repository, part.Part)
 		}
