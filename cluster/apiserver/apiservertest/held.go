@@ -1,6 +1,7 @@
 package apiservertest
 
 import (
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -22,6 +23,11 @@ func (a *API) AddHeldInstance(name string) string {
 	created, err := c.CreateInstances(ctx, api.CreateInstances{Workload: name, Name: name, Labels: map[string]string{"name": name}})
 	must(a.t, err)
 	a.Change(func(tx store.Tx) error {
+		for _, batch := range slices.Collect(state.Batches.All(tx)) { // no reconciler may be running
+			if _, err := state.Unfold(tx, batch.ID, false); err != nil {
+				return err
+			}
+		}
 		i, _ := state.PeekInstance(tx, created[0].ID)
 		subject.Hold(&i, uuid.NewString(), "its data was lost", time.Now().UTC())
 		return state.Instances.Put(tx, i)
