@@ -33,6 +33,7 @@ const (
 var errLongFind = invalid("the text to find has more than %d bytes; shorten it", maxFind)
 
 type logData struct {
+	HasLog   bool
 	Instance instanceHead
 	Find     string
 	Rows     screenRows
@@ -46,7 +47,7 @@ func showLog(r *request) (page, error) {
 	if err := cmp.Or(err, r.need("read-logs")); err != nil {
 		return p, err
 	}
-	data := &logData{Instance: head, Find: r.Value("find")}
+	data := &logData{Instance: head, HasLog: hasLog(head.Instance), Find: r.Value("find")}
 	p.template, p.Assets, p.Data = "log.html", screenAssets, data
 	options := client.Logs{Tail: screen.LogLines}
 	switch {
@@ -59,7 +60,7 @@ func showLog(r *request) (page, error) {
 		p.Command = r.command("logs", head.Name, "--tail", strconv.Itoa(options.Tail), "--follow")
 		p.sources = []live.Source{logFollower{r.Client, &r.site.terminals.Budget, head.ID}.run}
 	}
-	if live.Requested(r.Request) || !hasLog(head.Instance) {
+	if live.Requested(r.Request) || !data.HasLog {
 		return p, nil
 	}
 	data.Rows, data.Failure = r.readLog(data.Find, logReader(r.Client, head.ID, options))
