@@ -37,7 +37,7 @@ func TestKnownSequences(t *testing.T) {
 
 		"a rollback that loses its node starts nothing empty": "compose up !; backup; rollback instance shop-db-1 --to latest &0; " + lose,
 		"a rollback that loses its node is recovered":         "edit cover; compose up !; backup; rollback volume shop-cover --to latest &0; " + lose + " --restore; compose up !",
-		"nothing starts with a lost volume":                   "compose up !; backup; edit logs; compose up !; " + lose + " --restore; days 1; return; uncordon; status undelete instance shop-db-1 --replace !; follow reason !; compose up !",
+		"nothing starts with a lost volume":                   "compose up !; backup; edit logs; compose up !; " + lose + " --restore; days 1; return; uncordon; days 1; status brings back the rest !; follow reason !; compose up !",
 		"a volume returns after the others were restored": "edit data; compose up !; backup; edit logs; compose up !; " + lose +
 			" --restore; days 1; return; uncordon; follow reason !; " + takeReturned,
 		"returned data replaces a restored VOLUME and volume": "edit data; compose up !; backup; " + lose + " --restore !; return; uncordon; " +
@@ -58,6 +58,8 @@ func TestKnownSequences(t *testing.T) {
 			" --restore; days 1; return; return; uncordon; follow reason !; compose up !",
 		"a restore does not wait for a lost volume": "slow-restores; edit data; compose up !; backup; edit logs; compose up !; " + lose +
 			" --restore !; edit logs; compose up --force !",
+		"a returned volume outlasts the rest of its node's data": "compose up !; backup; edit logs; compose up !; " + lose +
+			" --restore; days 1; return; uncordon; days 31; follow reason !; compose up !",
 		"status prefers returned data to a backup": "compose up !; backup; " + lose + "; return; status ciao uncordon node-1 !; uncordon; " +
 			"status so undelete that !; follow status !; compose up !",
 		"status names the evacuated node of a volume": "edit cover; compose up !; compose down; kill shop-cover; evacuate --lost; return; compose up; status ciao uncordon node-1 !",

@@ -243,6 +243,9 @@ func (d decider) start() decision {
 		if d.i.State == cluster.Scheduled && d.i.Reason != why {
 			return d.mark(d.i.State, why)
 		}
+		if d.i.LeftData != nil { // the remedy changes as the data of a lost node returns and expires
+			return decision{wake: d.now.Add(d.t.Poll)}
+		}
 		return decision{}
 	}
 	if d.s.arriving {

@@ -120,21 +120,27 @@ func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Del
 
 // reunion is the remedy for an instance that was restored without a volume whose node has since
 // returned. It can follow that volume only if no other ties it to its present node.
-func reunion(view store.Reader, i cluster.Instance, node string) string {
+func reunion(view store.Reader, i cluster.Instance, returned cluster.Volume) string {
+	nameOf := func(node string) string {
+		n, _ := state.Nodes.Get(view, node)
+		return state.NodeName(n)
+	}
+	var own string
+	for d := range state.Deletions.By(view, state.ByOriginal, i.ID) {
+		if d.Node == returned.Node && d.Superseded && !d.Purging {
+			own = d.ID
+		}
+	}
+	if own == "" {
+		return fmt.Sprintf("to use it with the older, restored data, have an operator run `ciao move --volume %s --to %s`", state.VolumeName(returned), nameOf(i.Node))
+	}
 	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
 		if v.Stays() && !v.Ephemeral && v.Node == i.Node {
-			returned, _ := state.Nodes.Get(view, node)
 			return fmt.Sprintf("its other data was restored elsewhere, so run `ciao stop instance %s`, have an operator run `ciao move --instance %[1]s --to %s`, "+
-				"and undelete that node's newer data with --replace (see `ciao list deletions`)", i.Name, state.NodeName(returned))
+				"and undelete that node's newer data with --replace (see `ciao list deletions`)", i.Name, nameOf(returned.Node))
 		}
 	}
-	ref := i.Name
-	for d := range state.Deletions.By(view, state.ByOriginal, i.ID) {
-		if d.Node == node && d.Superseded && i.LeftData.Node != node { // another lost node may return, too
-			ref = d.ID
-		}
-	}
-	return "`ciao undelete instance " + ref + " --replace` brings back the rest of that node's data"
+	return "`ciao undelete instance " + own + " --replace` brings back the rest of that node's data"
 }
 
 // restoring returns the reason why an instance must wait for its data; empty if it may start.
@@ -145,7 +151,7 @@ func restoring(view store.Reader, i cluster.Instance) string {
 		case v.State == cluster.VolumeLost:
 			return "waits until its lost volume " + state.VolumeName(v) + " is restored or detached"
 		case v.Stays() && v.Node != i.Node && i.LeftData != nil:
-			return "its volume " + state.VolumeName(v) + " has returned with a lost node; " + reunion(view, i, v.Node)
+			return "its volume " + state.VolumeName(v) + " has returned with a lost node; " + reunion(view, i, v)
 		}
 	}
 	restore, waits := state.RestoreOf(view, i)

@@ -239,7 +239,11 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 				r.recorded(node, report, entered, reason, came)
 			}, err
 		}
-		return func() { r.answered(node, report, came) }, nil
+		return func() {
+			if r.answered(node, report, came); report.Kept != nil {
+				r.wake(report.Instance) // it may now recommend undeleting that data
+			}
+		}, nil
 	}})
 	r.checkReport(node, report)
 }
