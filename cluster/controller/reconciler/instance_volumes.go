@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	commands "github.com/ciaocloud/ciao/cluster/controller/command"
@@ -127,7 +128,7 @@ func reunion(view store.Reader, i cluster.Instance, returned cluster.Volume) str
 	}
 	var own string
 	for d := range state.Deletions.By(view, state.ByOriginal, i.ID) {
-		if d.Node == returned.Node && d.Superseded && !d.Purging {
+		if d.Node == returned.Node && d.Superseded && !d.Purging && time.Now().Before(d.Expires) {
 			own = d.ID
 		}
 	}
