@@ -29,7 +29,7 @@ func TestLifeOfInstances(t *testing.T) {
 	state("web-3", "pending active")
 	works(t, "start", "instances", "web-1")
 	state("web-1", "pending active")
-	refuses(t, 9, []string{"restart", "instance", "web-1", "--timeout", "100ms"}, "timed out waiting for web-1: it is pending")
+	refuses(t, 9, []string{"restart", "instance", "web-1", "--timeout", "3s"}, "timed out waiting for web-1: it is pending")
 	if s := ciao(t, "delete", "instance", "web-1", "web-2", "--wait", "--timeout", "30s"); s.code != 0 || s.out != "" || s.err != "2 instances deleted\n" {
 		t.Errorf("delete: %+v", s)
 	}
