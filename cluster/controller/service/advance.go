@@ -93,7 +93,7 @@ func membersOf(r store.Reader, service cluster.Service) (members []member) {
 	return members
 }
 
-// misplaced reports whether an instance must be replaced to get volumes that are on the node home.
+// misplaced reports whether an instance must be replaced because its volumes are on another node.
 // If it already has one of them, a lost node has returned with that, and the instance waits for its
 // user to choose between the returned and the restored data.
 func misplaced(r store.Reader, i cluster.Instance, home string) bool {

@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// PartlyRestoredError refuses to recover lost data alone, because other data of its instance was
+// PartlyRestoredError means that a restore would mix points in time: other data of the instance was
 // already recovered from a different copy.
 type PartlyRestoredError struct {
 	Other, From string // the titles of that data and of its copy

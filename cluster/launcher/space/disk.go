@@ -19,7 +19,7 @@ func diskAt(path string) disk {
 	return disk(s)
 }
 
-// room is the free space, or the disk's size times its fraction of free inodes if that is less.
+// room returns the free bytes, scaled down if the disk is running out of inodes faster.
 func (d disk) room() int64 {
 	if d.Inodes == 0 {
 		return d.Free
@@ -38,7 +38,7 @@ func (d disk) short() bool { return d.room() < d.reserve() }
 // allowance is how much a tenant's outgrown data may grow while the disk is short of space.
 func (d disk) allowance() int64 { return max(d.room(), d.reserve()/4) / 16 }
 
-// step is how much the room must change to trigger an early survey.
+// step is the change in free space that triggers an early measurement of disk usage.
 func (d disk) step() int64 { return max((d.room()-d.reserve())/2, d.reserve()/64) }
 
 // Short reports whether the disk of a path is short of space.
