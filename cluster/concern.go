@@ -63,6 +63,7 @@ const (
 	CauseUpdateFailed Cause = "update-failed" // an update is paused or has ended after a failure
 	CauseRolledBack   Cause = "rolled-back"   // a failed update was undone automatically
 	CauseDependency   Cause = "dependency"    // a service waits for one that has failed
+	CauseOneNode      Cause = "one-node"      // all instances of a service share a node, although another has room
 	CauseBlocked      Cause = "blocked"       // the next step is refused, for example by a quota
 	CauseFailed       Cause = "failed"        // a run, a snapshot or the creation of a resource has failed
 	CauseRestore      Cause = "restore"       // a restore has failed
@@ -77,4 +78,7 @@ const (
 	CauseNoGateway Cause = "no-gateway" // a subnet has no working CNCI
 	CauseStandIn   Cause = "stand-in"   // a stand-in has replaced a subnet's CNCI
 	CauseUnsettled Cause = "unsettled"  // a restored store has not been settled
+
+	CauseClearText  Cause = "clear-text" // tunnels between public addresses are not encrypted
+	CauseEncrypting Cause = "encrypting" // a node delays their encryption
 )

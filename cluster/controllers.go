@@ -95,13 +95,18 @@ type ControllerReport struct {
 	Differing []string `json:"differing,omitempty"`
 	// FileProblem is why its cluster file cannot be loaded, which would fail its next restart.
 	FileProblem string `json:"file_problem,omitempty"`
+	// SlowDisk is how long a sync of the store's disk takes; zero unless most syncs are slow.
+	SlowDisk time.Duration `json:"slow_disk,omitempty"`
+	// DiskProblem is why writes to the store's disk fail. It is empty if the disk is only full.
+	DiskProblem string `json:"disk_problem,omitempty"`
 }
 
 // Causes that concern controllers.
 const (
 	CauseNoQuorum       Cause = "no-quorum"       // it does not reach a majority of the voters
 	CauseOutdated       Cause = "outdated"        // a newer version has migrated the store
-	CauseStoreDisk      Cause = "store-disk"      // its member has stopped, because its disk is full
+	CauseStoreDisk      Cause = "store-disk"      // its disk is full, read-only or failing
+	CauseStoreSlow      Cause = "store-slow"      // its disk takes long to sync, or hangs
 	CauseRevoked        Cause = "revoked"         // it was demoted, or another controller has restored the store
 	CauseControllerDown Cause = "controller-down" // it does not answer
 	CauseNoMargin       Cause = "no-margin"       // the loss of one more voter would cost the quorum

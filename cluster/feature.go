@@ -62,6 +62,8 @@ const (
 	FeatureAnyNode     Feature = "any_node"    // it confirms the fencing token before a guest uses a disk
 
 	FeatureMoves Feature = "moves"
+
+	FeatureMesh Feature = "mesh" // it follows the list of members, and can encrypt its tunnels
 )
 
 // Features are those of this program.
@@ -76,6 +78,7 @@ func Features() []Feature {
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
 		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies,
 		FeatureIngress, FeatureRouteOptions, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
+		FeatureMesh,
 	}
 }
 

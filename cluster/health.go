@@ -177,7 +177,7 @@ func (i Instance) ChecksByCommand() bool { return i.Spec.Health.RunsCommand() }
 
 // Ready reports whether the instance runs, is to keep running, and passes its checks.
 func (i Instance) Ready() bool {
-	return i.State == Active && i.Desired == WantActive && !i.Departing &&
+	return i.State == Active && i.Desired == WantActive && !i.Departing && !i.Member.Sidelined &&
 		(!i.Probed() || i.Probe.Status == HealthPassing) &&
 		(!i.ChecksByCommand() || i.Check.Status == HealthPassing)
 }
@@ -190,6 +190,8 @@ func (i Instance) Unready() string {
 		return ""
 	case i.Departing:
 		return "it is moving to another node"
+	case i.Member.Sidelined:
+		return "other instances have taken its place, because its node has a fault"
 	case i.Probe.Fails():
 		return cmp.Or(i.Probe.Reason, "it fails its health check")
 	case i.Check.Fails():

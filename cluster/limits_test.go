@@ -162,6 +162,11 @@ func limitsTable(c constants) string {
 	row("user name", count(".MaxLoginUser")+" bytes")
 	row("password or token", size(".MaxLoginPassword"))
 
+	of = "a [channel](notifications.md)"
+	row("its address", size("controller/notify/send.maxAddress"))
+	row("recipients of mail", count("controller/notify/send.maxRecipients"))
+	row("entries of the status that it follows; further ones are only counted", count("controller/notify.maxOpen")+", of which "+count("controller/notify.maxWarnings")+" warnings")
+
 	of = "a request"
 	row("instances", count(".MaxBatch"))
 	row("new and existing subnets that they are spread over", count("controller/state.maxSubnetsPerRequest"))
@@ -206,6 +211,7 @@ func limitsTable(c constants) string {
 	row("users that belong to no tenant", count("controller/user.MaxClusterUsers"))
 	row("of those, users who wait for their first role", count("controller/user.MaxNewcomers"))
 	row("operators' API keys", count("controller/user.MaxOperatorKeys"))
+	row("its own channels", count("controller/notify.maxClusterChannels"))
 	row("sessions of one user", count("controller/user.MaxSessions"))
 	row("traces", count("controller.keptTraces"))
 

@@ -38,7 +38,8 @@ type Node struct {
 	Reason string `json:"reason,omitempty"`
 	// it is full because a part of it does not work, not because it has no room
 	Impaired bool      `json:"impaired,omitempty"`
-	Kinds    []Kind    `json:"kinds"` // kinds of instances that it can run
+	Faults   []Fault   `json:"faults,omitempty"` // the leader's verdicts; the worst comes first
+	Kinds    []Kind    `json:"kinds"`            // kinds of instances that it can run
 	Capacity Resources `json:"capacity"`
 	// what may be promised to instances: the capacity times the cluster's overcommit
 	Limit     Resources         `json:"limit,omitzero"`
@@ -54,6 +55,9 @@ type Node struct {
 	Unreached string `json:"unreached,omitempty"`
 	// all of its machine, which tenants must not reach
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+	Mesh      MeshStatus   `json:"mesh,omitzero"`
+	// its certificates are revoked, so it cannot return, and other nodes drop its packets
+	Revoked bool `json:"revoked,omitempty"`
 	// an operator wants it empty: its instances move away, and nothing new comes
 	Evacuated bool `json:"evacuated,omitempty"`
 	// it disconnected while it was evacuated, as for a repair, and was not declared lost since

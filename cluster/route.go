@@ -239,6 +239,7 @@ const (
 	CauseCA          Cause = "ca"          // the CA is unreachable, or has refused
 	CauseCertificate Cause = "certificate" // the certificate is expired, unreadable or for other names
 	CauseNoAnswer    Cause = "no-answer"   // its port does not answer from outside the instances
+	CauseRequests    Cause = "requests"    // its requests keep failing
 	CauseProtection  Cause = "protection"  // it is closed, because one of its protections cannot be applied
 )
 

@@ -158,6 +158,9 @@ type Membership struct {
 	Retried time.Time `json:"retried,omitzero"`
 	// Kept says that its service no longer needs it, and has only stopped it because of its data.
 	Kept bool `json:"kept,omitempty"`
+	// Sidelined says that it gets no connections, because a fault of its node affects it, and other
+	// instances are ready.
+	Sidelined bool `json:"sidelined,omitempty"`
 	// Extra says that it was created beyond the count, and has not taken another one's place yet.
 	Extra bool `json:"extra,omitempty"`
 	// Rechecking says that it was ready when it got a new check, and is on trial for that alone.

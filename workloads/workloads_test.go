@@ -85,8 +85,9 @@ func TestDevelopmentVMHasWhatTheClusterNeeds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Others are for ordinary users who build images, or every Debian has them.
-	elsewhere := []string{"debian-archive-keyring", "e2fsprogs", "systemd", "uidmap", "xz-utils"}
+	// Others are for ordinary users who build images, or every Debian has them, as it has
+	// WireGuard.
+	elsewhere := []string{"debian-archive-keyring", "e2fsprogs", "systemd", "uidmap", "wireguard-go", "xz-utils"}
 	for _, need := range packages.For(packages.Cluster | packages.Machines) {
 		if !slices.ContainsFunc(need.Debian(), func(name string) bool {
 			return slices.Contains(elsewhere, name) || strings.Contains(string(recipe), "\n- "+name+"\n")

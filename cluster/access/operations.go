@@ -179,6 +179,14 @@ var least = map[string]Level{
 	"undelete-backup":       Owner,
 	"delete-deleted-backup": Owner,
 
+	// Channels carry the status out of the cluster.
+	"list-channels":  Viewer,
+	"get-channel":    Viewer,
+	"create-channel": Owner,
+	"update-channel": Owner,
+	"test-channel":   Owner,
+	"delete-channel": Owner,
+
 	"list-logins":  Viewer,
 	"get-login":    Viewer,
 	"create-login": Member,
@@ -190,6 +198,9 @@ var least = map[string]Level{
 	"delete-ssh-key": Member,
 
 	// The ingress. Tenants see only its addresses, and only operators grant domains.
+	"get-encryption":    Operator,
+	"update-encryption": Operator,
+
 	"get-ingress":    Viewer,
 	"update-ingress": Operator,
 	"list-domains":   Viewer,
@@ -278,6 +289,7 @@ var least = map[string]Level{
 	"get-node":            Operator,
 	"evacuate-node":       Operator,
 	"restore-node":        Operator,
+	"revoke-node":         Operator,
 	"delete-node":         Operator,
 	"list-controllers":    Operator,
 	"get-controller":      Operator,

@@ -32,7 +32,7 @@ type Instance struct {
 	Changed     time.Time         `json:"changed" doc:"when it entered its state"`
 	Reason      string            `json:"reason" doc:"human-readable reason for its state"`
 	Summary     string            `json:"summary,omitempty" doc:"what viewers see of the reason; it never quotes a program"`
-	Cause       cluster.Cause     `json:"cause,omitempty" doc:"pull, login or start if its start has failed or is being retried; unreachable if it is active and does not answer on the network"`
+	Cause       cluster.Cause     `json:"cause,omitempty" doc:"pull, login or start if its start has failed or is being retried; unreachable if it is active and does not answer on the network; engine if it is missing because the engine of its node does not answer"`
 	Explanation string            `json:"explanation" doc:"why it was placed on its node"`
 	Refusals    []cluster.Refusal `json:"refusals" nullable:"false" doc:"the last five nodes that failed to start it since the last start request, with their errors"`
 	ExitCode    *int              `json:"exit_code,omitempty" doc:"exit code, if it exited on its own"`

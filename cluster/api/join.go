@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -31,7 +32,25 @@ type JoinCluster struct {
 	Request string    `json:"request" minLength:"1" maxLength:"8192" doc:"certificate signing request (PKCS #10) in PEM; only its key counts"`
 	Time    time.Time `json:"time" doc:"current time on the machine"`
 	Replace bool      `json:"replace,omitempty" doc:"mark an existing node with this name as lost, if it is not connected"`
+	// Machines of release 0.4, and nodes that are not machines, omit these two.
+	Address     netip.Addr  `json:"address,omitzero" required:"false" doc:"at which the machine expects its tunnels to end"`
+	AddressKind AddressKind `json:"address_kind,omitempty" maxLength:"32" doc:"local lets the cluster substitute the address that it sees, public has it check the address, and settled has it check only a public one"`
+	// ProbePort is needed after an error with the cause CauseProbeNeeded.
+	ProbePort int `json:"probe_port,omitempty" minimum:"1" maximum:"65535" doc:"TCP port on which the machine answers each connection with its request, so that the controller can test a new public address"`
 }
+
+// CauseProbeNeeded is the cause of a join that has to be repeated with JoinCluster.ProbePort.
+const CauseProbeNeeded cluster.Cause = "probe-needed"
+
+// AddressKind says how a machine knows JoinCluster.Address.
+type AddressKind string
+
+// Values of AddressKind.
+const (
+	AddressLocal   AddressKind = "local"   // it is that of a link, and NAT may hide it
+	AddressPublic  AddressKind = "public"  // the operator has just named it as the public one
+	AddressSettled AddressKind = "settled" // an operator has chosen it before
+)
 
 // Joined is what a machine becomes a node with.
 type Joined struct {
@@ -42,6 +61,11 @@ type Joined struct {
 	Revoked     []byte         `json:"revoked,omitempty" doc:"list of revoked certificates (RFC 5280), DER in Base64, if there is one"`
 	Time        time.Time      `json:"time" doc:"current time on the controller"`
 	Settings    SharedSettings `json:"settings"`
+
+	Seen          netip.Addr         `json:"seen,omitzero" required:"false" doc:"the source address of this request"`
+	PublicAddress netip.Addr         `json:"public_address,omitzero" required:"false" doc:"the address that the machine must take as its public one, because it is behind NAT"`
+	Encryption    cluster.Encryption `json:"encryption,omitempty" doc:"the state of the encryption of tunnels; absent if it is off"`
+	Exposed       bool               `json:"exposed,omitempty" doc:"tunnels run between public addresses without encryption"`
 }
 
 // SharedSettings are the keys of the cluster file that are the same on all machines.

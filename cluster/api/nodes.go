@@ -18,6 +18,7 @@ type Node struct {
 	Labels             map[string]string  `json:"labels" nullable:"false" doc:"labels set by the operator"`
 	Storages           []cluster.Storage  `json:"storages" nullable:"false" doc:"shared storage that the node can reach: ceph"`
 	Unreached          string             `json:"unreached" doc:"why configured storage is unreachable"`
+	Faults             []cluster.Fault    `json:"faults,omitempty" doc:"parts of it that have not worked for some time, the worst first"`
 	VCPUs              float64            `json:"vcpus" doc:"physical resources"`
 	VCPUsLimit         float64            `json:"vcpus_limit" doc:"allocatable resources, including overcommit"`
 	VCPUsAllocated     float64            `json:"vcpus_allocated" doc:"resources allocated to its instances"`
@@ -35,6 +36,8 @@ type Node struct {
 	Instances          int                `json:"instances" doc:"tenants' instances that are placed on it"`
 	Running            int                `json:"running" doc:"number of active instances"`
 	Underlay           []netip.Addr       `json:"underlay" nullable:"false"`
+	Encrypted          bool               `json:"encrypted,omitempty" doc:"its tunnels send and accept only WireGuard"`
+	Revoked            bool               `json:"revoked,omitempty" doc:"its certificates are revoked, so it cannot return"`
 	Version            string             `json:"version"`
 	OneController      bool               `json:"one_controller,omitempty" doc:"its version is too old to learn the addresses of other controllers"`
 	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable; with with_data, also volumes and snapshots"`

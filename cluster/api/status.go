@@ -13,7 +13,7 @@ type Status struct {
 // StatusEntry is a resource that needs attention. It also stands for the instances of a service, a
 // job or a missing node, and for similar resources with the same cause.
 type StatusEntry struct {
-	Kind       string `json:"kind" doc:"cluster, controller, node, subnet, service, project, instance, job, external-ip, ingress, route, restore, volume, deletion, repository, snapshot or quota"`
+	Kind       string `json:"kind" doc:"cluster, controller, node, subnet, service, project, instance, job, external-ip, ingress, route, restore, volume, deletion, repository, snapshot, quota or channel"`
 	ID         string `json:"id,omitempty"`
 	Name       string `json:"name"`
 	Tenant     string `json:"tenant,omitempty" doc:"id of its owner"`

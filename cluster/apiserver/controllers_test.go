@@ -77,6 +77,18 @@ func TestPromotionIsAuditedWithoutItsSecrets(t *testing.T) {
 	}
 }
 
+func TestNodeThatIsSetAsideIsNoWitness(t *testing.T) {
+	a := apiservertest.NewPromotable(t)
+	a.Change(func(tx store.Tx) error {
+		leader, _ := state.Nodes.Get(tx, apiservertest.Machines[0])
+		leader.Faults = []cluster.Fault{{Cause: cluster.CauseTunnel, Peer: apiservertest.Machines[2], Failover: time.Now()}}
+		return state.Nodes.Put(tx, leader)
+	})
+	if _, text := launcherOf(t, a, 1).send("GET", api.WitnessPath, ""); !strings.Contains(text, `"127.0.0.3"`) {
+		t.Errorf("the witness is not the other end of the leader's broken tunnel: %s", text)
+	}
+}
+
 func TestAnswersNameAllControllers(t *testing.T) {
 	a := apiservertest.NewPromotable(t)
 	tenant, stranger := newProber(t, a, a.Tenant(apiservertest.Blue), ""), newProber(t, a, "", "")

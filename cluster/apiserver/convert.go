@@ -181,6 +181,9 @@ func (s *Server) nodeOf(n cluster.Node) api.Node {
 	if sample, found := s.config.Controller.NodeStatistics(n.ID); found {
 		load = sample.Load
 	}
+	if n.State == cluster.NodeReady && n.SetAside() {
+		n.State, n.Reason = cluster.NodeFull, n.Faults[0].Reason
+	}
 	if s.config.Full != nil && n.State == cluster.NodeReady {
 		if err := s.config.Full(); err != nil {
 			n.State, n.Reason = cluster.NodeFull, err.Error()
@@ -188,11 +191,13 @@ func (s *Server) nodeOf(n cluster.Node) api.Node {
 	}
 	return api.Node{
 		ID: n.ID, Hostname: n.Hostname, Roles: list(n.Roles), State: n.State, Reason: n.Reason, Kinds: list(n.Kinds), Labels: dictionary(n.Labels),
-		Storages: list(n.Storages), Unreached: n.Unreached,
+		Storages: list(n.Storages), Unreached: n.Unreached, Faults: n.Faults,
 		VCPUs: vcpus(n.Capacity.CPU), VCPUsLimit: vcpus(n.Limit.CPU), VCPUsAllocated: vcpus(n.Allocated.CPU),
 		MemoryMiB: n.Capacity.MemoryMiB, MemoryMiBLimit: n.Limit.MemoryMiB, MemoryMiBAllocated: n.Allocated.MemoryMiB,
 		DiskMiB: n.Capacity.DiskMiB, DiskMiBLimit: n.Limit.DiskMiB, DiskMiBAllocated: n.Allocated.DiskMiB, Load: load,
 		Evacuated: n.Evacuated, DiscardData: n.DiscardData, Instances: n.Instances, Running: n.Running, Underlay: list(n.Underlay), Version: n.Version, Staying: list(n.Staying), Seen: n.Seen,
+		Encrypted:  n.Mesh.Encryption == cluster.EncryptionOn,
+		Revoked:    n.Revoked,
 		WithData:   n.WithData,
 		Remaining:  n.Remaining,
 		Unrestored: n.Unrestored,

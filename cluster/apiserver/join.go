@@ -6,6 +6,8 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -51,8 +53,13 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 	if err := s.guesses.judge(in.from, time.Now()); err != nil {
 		return answer, err
 	}
+	seen := httplimit.Address(in.from)
 	joined, err := s.config.Controller.Join(ctx, controller.JoinRequest{
 		Secret: in.Body.Secret, Member: s.memberOf(ctx), Name: in.Body.Name, CSR: []byte(in.Body.Request), Clock: in.Body.Time, Replace: in.Body.Replace,
+		Address: controller.JoinAddress{
+			Own: in.Body.Address, Seen: seen, Local: in.Body.AddressKind == api.AddressLocal, Public: in.Body.AddressKind == api.AddressPublic,
+			Probe: func(ctx context.Context) error { return probe(ctx, seen, in.Body) },
+		},
 	})
 	if errors.Is(err, controller.ErrBadToken) {
 		s.guesses.note(in.from, time.Now())
@@ -65,7 +72,32 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 	return api.Joined{
 		Node: joined.Node, Again: joined.Again, Certificate: string(joined.Certificate), Authority: inPEM(joined.Authority), Revoked: joined.Revoked,
 		Time: time.Now().UTC(), Settings: s.sharedSettings(),
+		Seen: seen, PublicAddress: joined.Public, Encryption: joined.Encryption, Exposed: joined.Exposed,
 	}, nil
+}
+
+// probeLimit allows for two lost packets.
+const probeLimit = 4 * time.Second
+
+// probe connects back to the source of a join, and expects that machine to answer. Tunnels alone
+// would also pass NAT that admits no new connections, which moves, the store and users need.
+func probe(ctx context.Context, source netip.Addr, join api.JoinCluster) error {
+	if join.ProbePort == 0 {
+		return cluster.WithCause(fmt.Errorf("%w: a new public address must be tested; set probe_port", cluster.ErrConflict), api.CauseProbeNeeded)
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeLimit)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(source, uint16(join.ProbePort)).String())
+	if err == nil {
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		answer := make([]byte, len(join.Request))
+		if _, err = io.ReadFull(conn, answer); err == nil && string(answer) == join.Request {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: this machine is behind NAT, and a connection to %s on TCP port %d does not reach it; "+
+		"forward all of the cluster's ports on that address to this machine, and open them in your provider's firewall", cluster.ErrConflict, source, join.ProbePort)
 }
 
 // sharedSettings returns the settings for nodes. They list the schedulers of all controllers,

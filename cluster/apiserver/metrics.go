@@ -11,7 +11,7 @@ import (
 
 // metrics serves what the controller counted, in the format of Prometheus, to operators.
 func (s *Server) metrics() http.Handler {
-	return metrics.Handler(s.reportCounters, s.reportStore, s.reportControllers, s.reportCensus, s.reportServices, s.reportBackups, s.reportMoves, s.reportHostCertificates)
+	return metrics.Handler(s.reportCounters, s.reportStore, s.reportControllers, s.reportStatus, s.reportCensus, s.reportServices, s.reportBackups, s.reportMoves, s.reportHostCertificates)
 }
 
 // reportCounters reports what the controller itself did.

@@ -25,7 +25,7 @@ func (s *Server) reportControllers(r metrics.Report) {
 		if c.Role != cluster.ControllerVoter && c.Role != cluster.ControllerLearner {
 			continue
 		}
-		if c.Down.IsZero() && c.Report.Cause == cluster.CauseStoreDisk {
+		if c.Down.IsZero() && c.Report.Cause == cluster.CauseStoreDisk && c.Report.DiskProblem == "" {
 			full++
 		} else if !c.Serves() {
 			down++

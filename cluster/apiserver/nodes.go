@@ -32,6 +32,12 @@ type evacuateNode struct {
 	MaxPause  string `query:"max_pause" maxLength:"32" doc:"with with_data: how long the last pass of a move may take, such as 1m; default 30s"`
 }
 
+type revokeNode struct {
+	Named
+	Matching
+	Force bool `query:"force" doc:"also if it is connected"`
+}
+
 func (s *Server) registerNodes(to audiences) {
 	const tag = "nodes"
 	cases := s.config.Controller
@@ -42,6 +48,10 @@ func (s *Server) registerNodes(to audiences) {
 	handleThing(s, to.operators, action("restore-node", "/nodes/{ref}/restore", "Let an evacuated node take instances again (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) (cluster.Node, error) {
 			return cases.RestoreNode(ctx, in.Ref, in.match()...)
+		}, s.nodeOf)
+	handleThing(s, to.operators, action("revoke-node", "/nodes/{ref}/revoke", "Lock a node out for good (operator)", tag),
+		func(ctx context.Context, in *revokeNode) (cluster.Node, error) {
+			return cases.RevokeNode(ctx, in.Ref, in.Force, in.match()...)
 		}, s.nodeOf)
 	handleEmpty(s, to.operators, operation("delete-node", http.MethodDelete, "/nodes/{ref}", "Delete a node that is disconnected and empty (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) error {

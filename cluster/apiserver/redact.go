@@ -68,6 +68,10 @@ func redactFor(ctx context.Context, value any) any {
 		return redactBackup(value)
 	case api.List[api.Backup]:
 		return redactList(value, redactBackup)
+	case api.Channel:
+		return redactChannel(value)
+	case api.List[api.Channel]:
+		return redactList(value, redactChannel)
 	case api.Job:
 		return redactJob(value)
 	case api.List[api.Job]:

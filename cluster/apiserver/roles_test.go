@@ -44,7 +44,7 @@ var expected = map[string]string{
 		GET /services, GET /services/{}, GET /jobs, GET /jobs/{}, GET /secrets, GET /secrets/{}, GET /secrets/{}/uses,
 		GET /deleted-backups, GET /deleted-backups/{},
 		GET /deletions, GET /deletions/{}, GET /sources, GET /sources/{}, GET /sources/{}/drift, GET /sources/{}/versions,
-		GET /services/{}/revisions, GET /services/{}/history, GET /logins, GET /logins/{},
+		GET /services/{}/revisions, GET /services/{}/history, GET /logins, GET /logins/{}, GET /channels, GET /channels/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
 		GET /ingress, GET /domains, GET /domains/{}, GET /routes, GET /routes/{}, GET /route-explanation,
 		GET /security-groups, GET /security-groups/{}, GET /connection-explanation,
@@ -74,6 +74,7 @@ var expected = map[string]string{
 	"owner": `GET /users, POST /users, GET /users/{}, PATCH /users/{}, DELETE /users/{},
 		POST /users/{}/invitation, GET /api-keys, POST /api-keys, GET /api-keys/{}, DELETE /api-keys/{},
 		POST /repositories, PATCH /repositories/{}, DELETE /repositories/{}, DELETE /backups/{},
+		POST /channels, PATCH /channels/{}, POST /channels/{}/test, DELETE /channels/{},
 		POST /deleted-backups/{}/undelete, DELETE /deleted-backups/{},
 		POST /users/{}/second-factor/reset, GET /audit, POST /domains, DELETE /domains/{}`,
 	"operator": `GET /nodes, GET /nodes/{}, DELETE /nodes/{}, POST /nodes/{}/evacuate, POST /nodes/{}/restore,
@@ -81,7 +82,7 @@ var expected = map[string]string{
 		POST /pools, PATCH /pools/{}, DELETE /pools/{}, DELETE /events, GET /certificates, POST /certificates,
 		GET /certificates/{}, POST /certificates/revoke, GET /tokens, POST /tokens, GET /tokens/{},
 		POST /moves, POST /moves/{}/cancel,
-		PATCH /ingress, GET /controllers, POST /controllers, GET /controllers/{}, DELETE /controllers/{},
+		POST /nodes/{}/revoke, GET /encryption, PATCH /encryption, PATCH /ingress, GET /controllers, POST /controllers, GET /controllers/{}, DELETE /controllers/{},
 		DELETE /tokens/{}, GET /store/snapshot, POST /store/settle, DELETE /tenants/{}/events`,
 }
 
@@ -379,8 +380,12 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 			state.Backups.Add(tx, cluster.Backup{ID: backup, Name: "web", Tenant: tenant, Repository: repository, State: failed, Reason: password, Created: now}))
 	})
 	sure(c.PutSecurityGroup(ctx, "web", api.PutSecurityGroup{}))(t)
+	channel := sure(c.CreateChannel(ctx, api.CreateChannel{Name: "web", Type: cluster.ChannelMail, ChannelSettings: api.ChannelSettings{
+		Address: new("smtp://mail.invalid"), From: new(password + "@example.com"), To: []string{password + "@example.com"},
+	}}))(t)
 	return map[string]string{
 		"deleted-backups": deletedBackup,
+		"channels":        channel.ID,
 		"security-groups": sure(c.SecurityGroup(ctx, "web"))(t).ID,
 
 		"snapshots":    snapshot,
@@ -478,7 +483,7 @@ func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 			}
 		}
 		want := []string{
-			"/backups", "/backups/{}", "/events", "/instances", "/instances/{}", "/instances/{}/explanation", "/moves", "/moves/{}",
+			"/backups", "/backups/{}", "/channels", "/channels/{}", "/events", "/instances", "/instances/{}", "/instances/{}/explanation", "/moves", "/moves/{}",
 			"/repositories", "/repositories/{}", "/restores", "/restores/{}", "/snapshots", "/snapshots/{}", "/status", "/workloads", "/workloads/{}",
 		}
 		if !slices.Equal(holding, want) {

@@ -37,6 +37,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/notify"
 	"github.com/ciaocloud/ciao/cluster/controller/route"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
@@ -52,7 +53,7 @@ const (
 	maxHeaderBytes  = 64 << 10
 )
 
-// Config configures a server. Its first ten fields are required, except ClusterBackups.
+// Config configures a server. Its first eleven fields are required, except ClusterBackups.
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
@@ -60,6 +61,7 @@ type Config struct {
 	Secrets    *secret.Vault
 	Backups    *backup.Manager
 	Members    *members.Manager
+	Channels   *notify.Manager
 	// nil if the controller cannot back up its cluster
 	ClusterBackups *clusterbackup.Manager
 	Audit          *audit.Log // the server runs it
@@ -278,12 +280,14 @@ func (s *Server) register(to audiences) {
 	s.registerSecurityGroups(to)
 	s.registerTenants(to)
 	s.registerNodes(to)
+	s.registerEncryption(to)
 	s.registerControllers(to)
 	s.registerNames(to)
 	s.registerCaller(to)
 	s.registerEvents(to)
 	s.registerHistory(to)
 	s.registerStatus(to)
+	s.registerChannels(to)
 	s.registerAudit(to)
 	s.registerWatch(to)
 	s.registerStore(to)

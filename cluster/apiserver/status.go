@@ -26,13 +26,13 @@ func (s *Server) registerStatus(to audiences) {
 
 // survey looks at the newest rows.
 func (s *Server) survey() survey.Survey {
-	return survey.Survey{Store: s.config.Controller.View(), Now: time.Now(), Vault: s.config.Secrets}
+	return survey.Survey{Store: s.config.Controller.View(), Now: time.Now(), Vault: s.config.Secrets, Overcommit: s.config.Controller.Overcommit()}
 }
 
 // status fails if the store does not answer, because old rows could report that all is well.
 func (s *Server) status(ctx context.Context, in *getStatus) (status api.Status, err error) {
 	err = s.config.Controller.Read(ctx, func(r store.Reader) {
-		report := survey.Survey{Store: r, Now: time.Now(), Vault: s.config.Secrets}.Report(scopeOf(ctx), s.machines(ctx))
+		report := survey.Survey{Store: r, Now: time.Now(), Vault: s.config.Secrets, Overcommit: s.config.Controller.Overcommit()}.Report(scopeOf(ctx), s.Machines(ctx, scopeOf(ctx)))
 		status = api.Status{Troubled: report.Troubled, Items: []api.StatusEntry{}}
 		for _, e := range report.Entries {
 			if e.Severity == cluster.Error {
@@ -51,9 +51,10 @@ func (s *Server) status(ctx context.Context, in *getStatus) (status api.Status, 
 	return status, err
 }
 
-func (s *Server) machines(ctx context.Context) (m survey.Machines) {
+// Machines returns the facts for the status of a scope that are not in the store.
+func (s *Server) Machines(ctx context.Context, scope string) (m survey.Machines) {
 	m.Space = s.config.Controller.Space
-	if scopeOf(ctx) != controller.Operator {
+	if scope != controller.Operator {
 		return m
 	}
 	if s.config.Full != nil {

@@ -18,38 +18,46 @@ import (
 // nodes that cannot reach it are reported.
 func (s *Server) showWitness(w http.ResponseWriter, _ *http.Request, _ string) {
 	rows := s.config.Controller.View()
-	if state.Controllers.Len(rows) > 0 {
-		writeJSON(w, leaderWitness(rows))
-		return
-	}
-	witness, err := localWitness(rows)
+	node, err := leaderNode(rows)
 	if err != nil {
 		writeProblem(w, api.ProblemOf(err))
 		return
 	}
+	var witness api.Witness
+	if node = healthyEnd(rows, node); answersEchoes(node) {
+		witness.Address = node.Underlay[0]
+	}
 	writeJSON(w, witness)
 }
 
-func leaderWitness(r store.Reader) api.Witness {
-	node, err := state.Nodes.Get(r, members.LeaderNode(r))
-	if err != nil || !answersEchoes(node) {
-		return api.Witness{}
+// leaderNode returns the node on the leader's machine, or zero. That of a lone controller is found
+// by this machine's addresses.
+func leaderNode(r store.Reader) (found cluster.Node, err error) {
+	if state.Controllers.Len(r) > 0 {
+		found, _ = state.Nodes.Get(r, members.LeaderNode(r)) // there may be no leader
+		return found, nil
 	}
-	return api.Witness{Address: node.Underlay[0]}
-}
-
-// localWitness finds the node of a lone controller by this machine's addresses.
-func localWitness(r store.Reader) (witness api.Witness, err error) {
 	addresses, err := net.InterfaceAddrs()
 	for _, address := range addresses {
 		here, _ := netip.ParsePrefix(address.String()) // no node has an invalid one
 		for node := range state.Nodes.All(r) {
 			if answersEchoes(node) && slices.Contains(node.Underlay, here.Addr()) {
-				witness.Address = here.Addr()
+				found = node
 			}
 		}
 	}
-	return witness, err
+	return found, err
+}
+
+// healthyEnd returns n, or the other end of a broken tunnel for which n is set aside. With n as
+// their witness, the nodes that must take over its work would refuse new instances.
+func healthyEnd(r store.Reader, n cluster.Node) cluster.Node {
+	for _, f := range n.Faults {
+		if peer, err := state.Nodes.Get(r, f.Peer); err == nil && f.FailsOver() && answersEchoes(peer) && !peer.SetAside() {
+			return peer
+		}
+	}
+	return n
 }
 
 // answersEchoes is false for launchers that are too old to report their addresses.

@@ -114,7 +114,7 @@ func (s *session) app(version string) *cli.App {
 			together("List and show resources; explain placement; print project files", s.list(), s.show(), s.explain(), s.source()),
 			together("Start, stop and restart instances, jobs and services", s.start(), s.stop(), s.restart()),
 			together("Apply manifests and Compose files; scale and roll back services", s.apply(), s.compose(), s.scale(), s.rollback()),
-			together("Show what needs attention, or the usage of instances", s.status(), s.top()),
+			together("Show what needs attention, or usage; test notifications", s.status(), s.top(), s.test()),
 			together("Wait for instances; print the logs of instances, services, jobs", s.waitFor(), s.logs()),
 			together("Reach into instances: commands, consoles, files and ports", s.exec(), s.console(), s.cp(), s.portForward()),
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),

@@ -31,7 +31,7 @@ func (s *session) hints() terminal.Hints {
 		"instance", "service", "workload", "volume", "snapshot", "node", "user", "from", "part", "to",
 		"label", "state", "status", "filter", "search", "severity", "result",
 	}
-	hints.Confidential = []string{"secret", "login", "repository", "user", "api-key", "init", "join"}
+	hints.Confidential = []string{"secret", "login", "repository", "channel", "user", "api-key", "init", "join"}
 	return hints
 }
 

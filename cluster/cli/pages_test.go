@@ -80,12 +80,15 @@ func TestCommandsOnPagesWork(t *testing.T) {
 // names and addresses that the sample has taken, and its workload that fits on no node.
 var placeholders = strings.NewReplacer(
 	"update user NAME", "update user newcomer", "TENANT", "blue", "image debian --name NAME", "image example --name renamed",
+	"--address-file FILE", "--address-file hook.txt",
 	"-p shop up", "-p other up", "MANIFEST", "manifest.yaml",
 	"domain NAME", "domain example.com", "--host HOST", "--host www.blue.example --port 80", "FROM", "web-1", "TO:PORT", "192.0.2.1:443",
 	"--node NODE --accept-terms --email ADDRESS", "--email ops@example.org", // the sample's nodes have no proxy to wait for
 	"NAME", "example", "FILE", "debian-12.qcow2", "POOL", "lab", "INSTANCE", "web-2",
 	"BUCKET", "example", "create volume data", "create volume more", "--cidr 198.51.100.", "--cidr 192.0.2.", "instance analytics --wait", "instance redis --wait",
 )
+
+const exampleHook = "https://chat.invalid/other\n"
 
 // exampleFiles are the files that commands name.
 func exampleFiles(t *testing.T) fstest.MapFS {
@@ -94,6 +97,7 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 	return fstest.MapFS{
 		"debian-12.qcow2": {Data: bytes.Repeat([]byte("disk"), 1024)},
 		"id_ed25519.pub":  {Data: ssh.MarshalAuthorizedKey(key)},
+		"hook.txt":        {Data: []byte(exampleHook)},
 		"password.txt":    {Data: []byte("opensesame")},
 		"s3.env":          {Data: []byte("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n")},
 		"compose.yaml":    {Data: []byte("name: pasted\nservices: {idle: {image: busybox, deploy: {replicas: 0}}}\n")},
@@ -116,6 +120,9 @@ func (c shellCommand) run(t *testing.T) {
 	streams := terminal.Streams{In: bytes.NewReader(c.input), Out: io.Discard, Err: &problems}
 	if slices.Contains(c.args, "--password-stdin") {
 		streams.In = strings.NewReader("typed by the user\n")
+	}
+	if slices.Contains(c.args, "create") && slices.Contains(c.args, "channel") {
+		streams.In = strings.NewReader(exampleHook)
 	}
 	if slices.Contains(c.args, "--follow") {
 		streams.Out = interrupting(interrupt)

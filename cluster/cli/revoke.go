@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/loginfile"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
@@ -29,7 +30,7 @@ func (s *session) revoke() *cli.Command {
 	const examples = "  ciao revoke certificate ann\n  ciao revoke certificate ann --all\n  ciao revoke certificate ./ann.pem"
 	return &cli.Command{
 		Name:      "revoke",
-		Usage:     "Revoke certificates (operator)",
+		Usage:     "Revoke certificates or nodes (operator)",
 		UsageText: examples,
 		Flags:     []cli.Flag{host.ConfigFlag(&clusterFile)},
 		Subcommands: []*cli.Command{{
@@ -59,8 +60,23 @@ controller, including those of daemons.`,
 				}
 				return s.revokeOnline(run, request)
 			},
-		}},
+		}, s.revokeNode()},
 	}
+}
+
+func (s *session) revokeNode() *cli.Command {
+	var force bool
+	return s.output.For(&cli.Command{
+		Name: "node", ArgsUsage: "NODE…", Usage: "Lock stolen or discarded machines out for good (operator)",
+		UsageText: "  ciao revoke node node-1", BashComplete: s.completeAll(nodes),
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "also if the node is connected"}},
+		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			revoke := func(c *client.Client, ctx context.Context, name string) (api.Node, error) {
+				return c.RevokeNode(ctx, name, force)
+			}
+			return each(ctx, c, nodes, args, (*client.Client).Node, revoke, showing(s, streams, nodes.DetailColumns()))
+		}),
+	})
 }
 
 var (

@@ -225,6 +225,12 @@ func (c *Client) RestoreNode(ctx context.Context, ref string) (api.Node, error) 
 	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/restore", nil, nil)
 }
 
+// RevokeNode locks a node out for good. A connected one needs force.
+func (c *Client) RevokeNode(ctx context.Context, ref string, force bool) (api.Node, error) {
+	query := url.Values{"force": {strconv.FormatBool(force)}}
+	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/revoke", query, nil)
+}
+
 // DeleteNode forgets a node that is not connected and has nothing.
 func (c *Client) DeleteNode(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, "nodes/"+url.PathEscape(ref), nil, nil, nil)

@@ -69,9 +69,9 @@ func (a *Agent) serve(ctx context.Context) {
 }
 
 // advance stores the next state before it is applied, because otherwise a restarted agent would go
-// back. If that fails, the applied state stays.
+// back. If that fails, the applied state stays, unless another CNCI has taken over.
 func (a *Agent) advance(ctx context.Context) {
-	if err := store(a.config.Directory, a.next); err != nil {
+	if err := store(a.config.Directory, a.next); err != nil && !a.next.Standby {
 		a.fails("cannot store the wanted state; retrying", a.next, err)
 		return
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -131,6 +132,8 @@ type Processes struct {
 type Network struct {
 	Underlay string `yaml:"underlay"` // the machine's link to the other machines
 	Address  string `yaml:"address"`  // of the node, with its prefix length; empty is the link's
+	// IPv4 address at which other machines and users reach this one through 1:1 NAT
+	PublicAddress string `yaml:"public_address,omitempty"`
 	// how tenants' subnets leave: OwnAddress or SharedAddress
 	External string `yaml:"external"`
 	// of the underlay, the same on all machines; zero is that of each machine's link
@@ -148,6 +151,12 @@ type Network struct {
 	// the node has an address of its own, and the launcher connects from the node's namespace, so
 	// that nodes on one machine meet only on the underlay
 	Isolated bool `yaml:"isolated"`
+}
+
+// Public returns PublicAddress, which is invalid if there is none.
+func (n Network) Public() netip.Addr {
+	address, _ := netip.ParseAddr(n.PublicAddress) // it has been validated
+	return address
 }
 
 // Bounds of Network.MTU. IPv6 needs 1280 bytes (RFC 8200), and tunnels take 50.

@@ -32,6 +32,12 @@ func (l Launcher) StorageDirectory() string { return filepath.Join(l.Directory, 
 // OpenPortsFile lists the ports that the launcher has opened in firewalld.
 func (l Launcher) OpenPortsFile() string { return filepath.Join(l.Directory, "open-ports.json") }
 
+// MeshFile has the cluster's members, and says whether tunnels are encrypted.
+func (l Launcher) MeshFile() string { return filepath.Join(l.Directory, "mesh.json") }
+
+// WireGuardKeyFile has the node's private WireGuard key.
+func (l Launcher) WireGuardKeyFile() string { return filepath.Join(l.Directory, "wireguard.key") }
+
 // WayOutFile has the machine's settings from before its CNCIs left by it.
 func (l Launcher) WayOutFile() string { return filepath.Join(l.Directory, "way-out.json") }
 

@@ -106,6 +106,11 @@ func (c *Cluster) validateAddresses(problems *cluster.Problems) {
 	if _, err := netip.ParsePrefix(c.Network.Address); c.Network.Address != "" && err != nil {
 		problems.Add("network.address", "%q is not an address with its prefix length, such as 198.51.100.2/24", c.Network.Address)
 	}
+	if public := c.Network.Public(); c.Network.PublicAddress != "" {
+		problems.AddIf(!public.Is4() || !public.IsGlobalUnicast(), "network.public_address", "%q is not an IPv4 address such as 203.0.113.7", c.Network.PublicAddress)
+		problems.AddIf(c.Network.Isolated || c.Network.Address != "", "network.public_address",
+			"it is translated to the first address of network.underlay; remove network.address and network.isolated")
+	}
 	problems.AddIf(c.Network.External != OwnAddress && c.Network.External != SharedAddress,
 		"network.external", "%q is not an egress mode; use own or shared", c.Network.External)
 	problems.AddIf(c.Network.External == SharedAddress && c.Network.Isolated,

@@ -28,6 +28,8 @@ func TagOf[T any](thing T) Tag {
 		recorded = uncounted(thing)
 	case cluster.Job: // only what users declare
 		recorded = []any{thing.ID, thing.Spec, thing.Recipe}
+	case cluster.Channel: // only what users declare
+		recorded = []any{thing.ID, thing.Sealed, thing.From, thing.To, thing.ErrorsOnly}
 	case ImageUpload:
 		recorded = thing.Image
 	case cluster.Service: // only what users declare

@@ -71,6 +71,8 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 	}
 	node, err = c.changeNode(ctx, ref, match, func(tx store.Tx, n *cluster.Node) (event cluster.Event, err error) {
 		switch {
+		case lost && n.State != cluster.NodeMissing && n.SetAside():
+			return event, fmt.Errorf("%w: it is connected, and its instances may still run, but %s; repair that, or power the machine off and repeat this command", cluster.ErrConflict, faultText(n.Faults[0]))
 		case lost && n.State != cluster.NodeMissing && n.Evacuated:
 			return event, fmt.Errorf("%w: it is connected, and evacuated; any restores that have begun continue, and `ciao status --admin` shows what is left to do", cluster.ErrConflict)
 		case lost && n.State != cluster.NodeMissing:
@@ -220,7 +222,7 @@ func needSubstitute(r store.Reader, leaving cluster.Node) error {
 		return nil
 	}
 	for n := range state.Nodes.All(r) {
-		if n.ID == leaving.ID || n.Evacuated || n.State != cluster.NodeReady {
+		if n.ID == leaving.ID || n.Evacuated || n.State != cluster.NodeReady || n.SetAside() {
 			continue
 		}
 		if !slices.ContainsFunc(leaving.Roles, func(role cluster.NodeRole) bool { return !slices.Contains(n.Roles, role) }) {
@@ -249,6 +251,9 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 		if s, err := state.Services.Get(r, i.Service); stay.Reason == "" && err == nil && i.Ready() && i.MovedByService() {
 			stay.Reason = s.Evacuation.Reason
 		}
+		if f, _ := state.FaultOf(c.store.Latest(), n, i); stay.Reason == "" && (f.Cause == cluster.CauseEngine || f.Cause == cluster.CauseDisk) {
+			stay.Cause, stay.Reason = f.Cause, fmt.Sprintf("the node cannot remove it, because %s; repair that, or %s", faultText(f), lostNodeAdvice(state.NodeName(n)))
+		}
 		if stay.Reason != "" && stay.Cause != cluster.CauseMoving {
 			list = append(list, stay)
 		}
@@ -258,6 +263,14 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 		return cmp.Or(strings.Compare(a.Noun, b.Noun), strings.Compare(a.Instance, b.Instance), strings.Compare(a.Name, b.Name))
 	})
 	return list, data.Remaining
+}
+
+// faultText is a fault as a clause.
+func faultText(f cluster.Fault) string {
+	if f.Cause == cluster.CauseEngine {
+		return fmt.Sprintf("its engine for instances of kind %s does not answer", f.Kind)
+	}
+	return f.Reason
 }
 
 // lostNodeAdvice tells an operator how to give up a disconnected node, and what that costs.

@@ -31,6 +31,7 @@ type fakeCluster struct {
 	order   []string              // of nodes: the scheduler's preference
 	agents  map[string]*fakeAgent // by CNCI
 	started map[string]string     // instance/generation → the one node that was told to start it
+	peers   map[string]string     // if it is not nil, the groups of instances are spread; by instance
 	refuse  func(payload.PlacementRequest) *payload.PlacementFailure
 	// zero: it comes up
 	onStart func(node string, s payload.Start) (state cluster.State, reason string, retry bool)
@@ -72,6 +73,8 @@ type fakeNode struct {
 	lacks     cluster.Feature
 	connected bool
 	closed    bool // in maintenance
+	echoes    bool // its version answers tests of tunnels
+	faults    []payload.Fault
 	// its agents stay connected without it
 	agentsLive bool
 	instances  map[string]*fakeInstance
@@ -83,6 +86,8 @@ type fakeNode struct {
 	tokens     map[string]uint64
 	waiting    []string // instances whose own data a move has brought
 	snapshots  bool
+	mesh       payload.Mesh
+	closedPort bool // WireGuard gets no answers
 }
 
 type fakeInstance struct {
@@ -263,6 +268,10 @@ func (f *fakeCluster) deliver(frame ssntp.Frame) {
 			go f.onStream(node.id, decoded[payload.OpenStream](frame))
 		}
 	case ssntp.Configure:
+		if mesh := decoded[payload.Configure](frame).Mesh; mesh != nil {
+			node.mesh = *mesh
+			f.tell(node.id, map[bool]ssntp.Operand{false: ssntp.Ready, true: ssntp.Maintenance}[node.closed], f.status(node))
+		}
 		for _, p := range decoded[payload.Configure](frame).Subnets {
 			f.learn(node, p)
 		}
@@ -306,6 +315,10 @@ func (f *fakeCluster) place(body payload.Place) {
 				continue
 			}
 		}
+		if f.peers != nil {
+			f.peers[request.Instance] = request.Peers
+			f.countPeers(load, request.Peers, placed.Decisions)
+		}
 		chosen := ""
 		for _, id := range f.order {
 			if node := f.nodes[id]; node.connected && !node.closed && !slices.Contains(request.Avoid, id) && slices.Contains(node.roles, request.Role) &&
@@ -328,6 +341,19 @@ func (f *fakeCluster) place(body payload.Place) {
 	}
 	if placed.Decisions != nil {
 		f.tell(f.id.String(), ssntp.Placed, placed)
+	}
+}
+
+// countPeers sets the load of each node to the number of its instances in a group.
+func (f *fakeCluster) countPeers(load map[string]int, group string, placed []payload.Decision) {
+	clear(load)
+	for instance, peers := range f.peers {
+		for id, node := range f.nodes {
+			here := func(d payload.Decision) bool { return d.Instance == instance && d.Node == id }
+			if peers == group && (node.instances[instance] != nil || slices.ContainsFunc(placed, here)) {
+				load[id]++
+			}
+		}
 	}
 }
 
@@ -498,7 +524,12 @@ func (f *fakeCluster) delete(node *fakeNode, d payload.Delete) {
 }
 
 func (f *fakeCluster) status(node *fakeNode) payload.NodeStatus {
+	var addresses []netip.Addr
+	if node.echoes {
+		addresses = append(addresses, node.underlay)
+	}
 	return payload.NodeStatus{
+		Faults: node.faults, Addresses: addresses, Mesh: node.meshStatus(), MeshVersion: node.mesh.Version,
 		Hostname: "node-" + node.id[len(node.id)-2:], Roles: node.roles, Kinds: []cluster.Kind{cluster.KindContainer, cluster.KindVM, cluster.KindCNCI},
 		Underlay: []netip.Addr{node.underlay}, Capacity: cluster.Resources{CPU: 8000, MemoryMiB: 8192}, Labels: node.labels,
 		Storages: node.storages, Features: slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return f == node.lacks }),

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -30,6 +31,7 @@ type JoinRequest struct {
 	CSR     []byte    // signing request (PKCS #10); only its key counts
 	Clock   time.Time // by the machine's clock
 	Replace bool      // give up the node that has the name, as lost, if it is not connected
+	Address JoinAddress
 }
 
 // Joined is what a machine becomes a node with.
@@ -39,6 +41,10 @@ type Joined struct {
 	Certificate []byte            // of its launcher, PEM
 	Authority   *x509.Certificate // of the cluster
 	Revoked     []byte            // the list of revoked certificates, DER; nil without one
+
+	Public     netip.Addr // that the machine must take as its public address, if it is valid
+	Encryption cluster.Encryption
+	Exposed    bool // see state.ExposedNodes
 }
 
 // ErrBadToken is of class cluster.ErrPermission: the cluster has no such token.
@@ -56,8 +62,9 @@ const maxClockSkew = 24 * time.Hour
 // the machine's key: whoever repeats the request is the same node, whatever became of the first
 // answer, and even if the store has forgotten it.
 //
-// Errors: ErrPermission (the token; ErrBadToken if there is none such), ErrConflict (the clock),
-// ErrExists (the name), ErrInvalid.
+// The error is of class ErrPermission for the token (ErrBadToken if it is unknown), ErrConflict for
+// the machine's clock or address, ErrExists for its name, and ErrInvalid for a malformed
+// request.
 func (c *Controller) Join(ctx context.Context, request JoinRequest) (joined Joined, err error) {
 	if c.authority == nil {
 		return joined, errNoAuthority
@@ -76,13 +83,21 @@ func (c *Controller) Join(ctx context.Context, request JoinRequest) (joined Join
 		}
 		joined.Revoked = c.revocations.List()
 	}
+	place, err := request.Address.check(ctx, c, joined.Node)
+	if err != nil {
+		return Joined{}, err
+	}
+	if place.Mesh.Public && request.Address.Local {
+		joined.Public = place.Underlay[0]
+	}
 	if request.Replace {
 		if err := c.giveUpNamesake(ctx, joined.Node, request.Name); err != nil {
 			return joined, err
 		}
 	}
 	return joined, c.update(ctx, func(tx store.Tx) (err error) {
-		joined.Again, err = enrol(tx, joined.Node, request.Name)
+		joined.Again, err = enrol(tx, joined.Node, request.Name, place)
+		joined.Encryption, joined.Exposed = state.EncryptionOf(tx).Step, len(state.ExposedNodes(tx)) > 0
 		return err
 	})
 }
@@ -138,8 +153,9 @@ func namesake(r store.Reader, id, name string) (cluster.Node, bool) {
 // no two machines get the same.
 const joinsClaim = "joins"
 
-// enrol records a node that has not connected yet, and says whether it was known before.
-func enrol(tx store.Tx, id, name string) (again bool, err error) {
+// enrol records a node that has not connected yet, and says whether it was known before. place
+// has its address, so that the other nodes admit it from its first packet.
+func enrol(tx store.Tx, id, name string, place cluster.Node) (again bool, err error) {
 	if other, taken := namesake(tx, id, name); taken {
 		if other.State != cluster.NodeMissing {
 			return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is connected: give this machine another name with --name", name, cluster.ErrExists))
@@ -159,6 +175,7 @@ func enrol(tx store.Tx, id, name string) (again bool, err error) {
 		return again, nil
 	case !again:
 		n = cluster.Node{ID: id, State: cluster.NodeMissing, Roles: []cluster.NodeRole{cluster.Compute, cluster.Network}, Seen: time.Now().UTC()}
+		n.Underlay, n.Mesh = place.Underlay, place.Mesh
 		n.Reason = "it has joined, and its launcher has not connected yet"
 	}
 	n.Hostname = name

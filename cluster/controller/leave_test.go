@@ -139,7 +139,7 @@ func TestLeaveIsUndone(t *testing.T) {
 		leave(false, true)
 		w.untilNode(node, cluster.NodeMaintenance)
 		w.write(func(tx store.Tx) error {
-			_, err := enrol(tx, node, "node")
+			_, err := enrol(tx, node, "node", cluster.Node{})
 			return err
 		})
 		w.untilNode(node, cluster.NodeReady)

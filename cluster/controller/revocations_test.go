@@ -18,6 +18,8 @@ import (
 // revocationList is a list that changes.
 type revocationList struct{ text atomic.Pointer[string] }
 
+func (*revocationList) HasID(ssntp.ID) bool { return false }
+
 func (l *revocationList) List() []byte {
 	if text := l.text.Load(); text != nil {
 		return []byte(*text)

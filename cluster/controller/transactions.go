@@ -3,12 +3,16 @@ package controller
 import (
 	"context"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // Site returns the settings that the use cases of other packages need to admit instances.
 func (c *Controller) Site() state.Site { return c.site }
+
+// Overcommit returns the cluster's.
+func (c *Controller) Overcommit() cluster.Overcommit { return c.overcommit }
 
 // Transact runs a use case of another package in a transaction. Like the controller's own, it waits
 // for deletions in the scope that are in its way, and records a refusal by the quota.

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
@@ -29,6 +30,8 @@ import (
 
 // world is a controller with its store and a scripted cluster, in a synctest bubble.
 type world struct {
+	revokedFile string // empty keeps no list
+
 	t         *testing.T
 	ctx       context.Context
 	memory    *memstore.Memory
@@ -90,10 +93,19 @@ func (w *world) open(backend store.Backend) {
 	}
 	w.db = db
 	meter, address := &state.Meter{}, "controller:8889"
-	if w.c, err = New(Config{Store: db, Meter: meter, Address: address, Disks: w.disks, Authority: w.authority, SharedPorts: w.sharedPorts}); err != nil {
+	config := Config{Store: db, Meter: meter, Address: address, Disks: w.disks, Authority: w.authority, SharedPorts: w.sharedPorts}
+	lead := reconciler.Config{Store: db, Meter: meter, Address: address, Timing: w.timing, Authority: w.authority, MaxEvents: w.maxEvents, Lone: w.lone, SharedPorts: w.sharedPorts}
+	if w.revokedFile != "" {
+		list, err := certs.WatchRevocations(w.revokedFile, w.authority.Certificate, slog.New(slog.DiscardHandler))
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		config.Revocations, config.RevokedFile, lead.Revocations = list, w.revokedFile, list
+	}
+	if w.c, err = New(config); err != nil {
 		w.t.Fatal(err)
 	}
-	if w.r, err = reconciler.New(reconciler.Config{Store: db, Meter: meter, Address: address, Timing: w.timing, Authority: w.authority, MaxEvents: w.maxEvents, Lone: w.lone, SharedPorts: w.sharedPorts}); err != nil {
+	if w.r, err = reconciler.New(lead); err != nil {
 		w.t.Fatal(err)
 	}
 }

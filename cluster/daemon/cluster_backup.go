@@ -17,9 +17,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
-	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/outbound"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -50,7 +50,7 @@ func newRestic(directory, mark string, network config.Network, timeScale float64
 		return nil, fmt.Errorf("%w: restic's sandbox needs a controller that runs as root", cluster.ErrPermission)
 	}
 	box, err := sandbox.Open(filepath.Join(directory, "sandbox"), mark)
-	return restic.New(restic.Config{Sandbox: box, Directory: directory, Network: proxy.Network{Upstream: s3Proxy(network)}, TimeScale: timeScale}), err
+	return restic.New(restic.Config{Sandbox: box, Directory: directory, Network: outbound.Network{Upstream: s3Proxy(network)}, TimeScale: timeScale}), err
 }
 
 // Prove returns proof that the sender of a request can read this machine's CA key.

@@ -51,7 +51,7 @@ func runCNCI(ctx context.Context, e Environment) error {
 		defer home.Close()
 		settings.Dial = func(ctx context.Context, address string) (net.Conn, error) { return netns.Dial(ctx, home, address) }
 		machine := &kernel.SharedAddress{Machine: fmt.Sprintf("/proc/self/fd/%d", home.Fd()), Link: e.Config.Network.Underlay, Allowed: allowed}
-		machine.Reserved = reservedPorts(e.Config)
+		machine.Reserved, machine.Public = reservedPorts(e.Config), e.Config.Network.Public()
 		// Guests must not reach private networks behind the router.
 		machine.ClosePrivate = e.Config.Edge.Enabled()
 		if address, err := netip.ParsePrefix(e.Config.Network.Address); err == nil {

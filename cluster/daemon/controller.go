@@ -21,6 +21,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/notify"
+	"github.com/ciaocloud/ciao/cluster/controller/notify/send"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -48,7 +50,8 @@ type controllerDaemon struct {
 	standby     *standby.Link // nil unless this machine's scheduler is a standby
 	logger      *slog.Logger
 
-	member *etcdembed.Server // nil unless the store is replicated
+	member      *etcdembed.Server // nil unless the store is replicated
+	diskProblem string            // why the member cannot be started; see awaitDisk
 }
 
 func runController(ctx context.Context, e Environment) error {
@@ -131,6 +134,7 @@ func (d controllerDaemon) serve(ctx context.Context, listener net.Listener, db *
 	if err != nil {
 		return err
 	}
+	both.notifications.Machines = server.Machines
 	if err := both.SweepImages(ctx); err != nil {
 		d.logger.Warn("cannot remove contents of images that are gone", "error", err)
 	}
@@ -198,6 +202,11 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 		},
 	}}
 	both.members = d.newMembers(db, both.replica, both.Controller.RevokeIdentity)
+	reach, err := outboundNetwork(e.Config.Network)
+	if err != nil {
+		return both, err
+	}
+	both.notifications.Manager = &notify.Manager{Store: db, Vault: both.secrets, Sender: send.Sender{Network: reach}, Cluster: e.Config.Name}
 	both.certificates.DNSHook, both.certificates.Proxy = e.Config.Ingress.DNSHook, *outboundProxy(e.Config.Network)
 	if host := e.Config.Web.Host(); host != "" { // cookies reach every port, so it is reserved wherever the daemon listens
 		both.certificates.WebHost, both.certificates.WebElsewhere = host, !e.Config.Web.OnIngress()
@@ -251,6 +260,7 @@ func (d controllerDaemon) apiServer(both halves, db *store.DB) (*apiserver.Serve
 		Backups:        &backup.Manager{Store: db, Vault: both.secrets, Tasks: both.Controller.RunTask},
 		ClusterBackups: both.archives,
 		Members:        both.members,
+		Channels:       both.notifications.Manager,
 		Users:          users,
 		Resolver:       net.DefaultResolver,
 		Audit:          audit.New(db, d.logger),

@@ -20,8 +20,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/vm"
 	"github.com/ciaocloud/ciao/cluster/imagecache"
 	"github.com/ciaocloud/ciao/cluster/launcher"
+	"github.com/ciaocloud/ciao/cluster/launcher/mesh"
 	"github.com/ciaocloud/ciao/cluster/metrics"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/cluster/network/firewall"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 	"github.com/ciaocloud/ciao/cluster/storage"
@@ -96,6 +98,7 @@ type node struct {
 	revoked *certs.Revocations
 	logger  *slog.Logger
 	trash   *trash.Trash
+	mesh    *mesh.Keeper // nil unless the node is a machine
 }
 
 // lasting is the network of a node, with what it does all the time.
@@ -140,6 +143,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		n.logger.Warn("cannot complete a restore", "error", err)
 	}
 	tasks.RemoveLeftovers() // in the background, because a VM may be paused until the drivers run
+	n.mesh = n.openMesh(ctx, network)
 	wall := &machineFirewall{logger: n.logger}
 	ingress, err := n.ingress(network, wall.follow)
 	if err != nil {
@@ -158,6 +162,12 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		ReserveMemoryMiB: n.Config.Launcher.ReserveMemoryMiB, Overcommit: n.overcommit(),
 		MaxParallelStarts: n.Config.Launcher.MaxParallelStarts,
 		Statistics:        time.Duration(n.Config.Launcher.Statistics), GuestGrace: time.Duration(n.Config.Launcher.GuestGrace), TimeScale: n.Config.TimeScale, Logger: n.logger,
+	}
+	settings.Tunnels, settings.ProbeDisk = n.tunnels(network), launcher.ProbeDisk
+	if settings.Mesh = n.mesh; n.mesh != nil {
+		if settings.Disturbed, err = firewall.Changes(ctx); err != nil {
+			return err
+		}
 	}
 	settings.Space = &launcher.SpaceConfig{Volumes: n.Config.Launcher.StorageDirectory(), Copies: tasks}
 	if n.Config.Edge.Enabled() {
@@ -193,7 +203,7 @@ func (n node) ceph() (storage.Driver, error) {
 
 func (n node) network() (*kernel.Node, error) {
 	settings := kernel.NodeConfig{Cluster: n.Config.Name, Node: n.id, Parent: n.Config.Network.Underlay, Machine: !n.Config.Network.Isolated, MTU: n.Config.Network.MTU, Log: n.logger}
-	settings.Engine = n.Config.Launcher.DockerNetns
+	settings.Engine, settings.Public = n.Config.Launcher.DockerNetns, n.Config.Network.Public()
 	if n.Config.Network.Address != "" {
 		address, err := netip.ParsePrefix(n.Config.Network.Address)
 		if err != nil {

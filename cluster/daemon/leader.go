@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/leader"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/notify"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -28,6 +29,8 @@ type leadership struct {
 	members      *members.Manager
 	archives     *clusterbackup.Manager                // nil if nodes cannot reach this controller
 	present      atomic.Pointer[reconciler.Reconciler] // nil while the controller stands by
+
+	notifications notify.Loop
 
 	mu  sync.Mutex      // orders the beginning of a term and changes of the link
 	hub *ssntp.Identity // nil while the link is down
@@ -55,6 +58,10 @@ func (d controllerDaemon) lead(ctx context.Context, l *leadership, db *store.DB,
 		Logger: d.logger,
 		Eligible: func() bool {
 			return d.schedulerAnswers() && members.Stands(db.Latest(), l.members.Self, d.unreached(ctx))
+		},
+		Yields: func(leading bool) bool {
+			// Raft hands over first, because it drops the successor's writes meanwhile.
+			return d.member != nil && !(leading && d.member.Leads()) && members.AnyLeads(db.Latest(), d.member.Fitter(leading))
 		},
 	}
 	return candidate.Run(ctx, func(ctx context.Context, term *election.Term) error {
@@ -106,7 +113,7 @@ func (l *leadership) run(ctx context.Context, config reconciler.Config, link rec
 	defer l.present.Store(nil)
 	env := l.env
 	env.Store = config.Store
-	more := []loop.Func{l.certificates.Run}
+	more := []loop.Func{l.certificates.Run, l.notifications.Run}
 	if l.archives != nil {
 		more = append(more, l.archives.Run)
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/config/directory"
@@ -31,6 +32,10 @@ func (n node) firewallSteps(roles ssntp.Role, listening func() bool) (steps []pa
 		always := portsToOpen(n.Config)
 		steps = append(steps, func(ctx context.Context) error {
 			ports.Open, ports.Siblings = withIngress(always, listening() && !settings.Isolated)
+			if ports.Tunnel = ""; n.encryption() != "" && len(ports.Open) > 0 {
+				ports.Tunnel = network.WireGuardLink(n.Config.Name, n.id)
+				ports.Open = append(slices.Clip(ports.Open), strconv.Itoa(cluster.WireGuardPort)+"/udp")
+			}
 			return ports.Apply(ctx)
 		})
 	}
@@ -139,7 +144,15 @@ func (n node) watch(of network.NodeNetwork) func(context.Context, func(network.C
 	if !is || n.Config.Network.Isolated {
 		return nil
 	}
-	return (&network.Watcher{Machine: machine, Witness: n.witness}).Run
+	return (&network.Watcher{Machine: machine, Witness: n.witness, Port: func() int { return n.encryption().Port() }}).Run
+}
+
+// tunnels are those of the node's machine; nil if the node is not a machine.
+func (n node) tunnels(of network.NodeNetwork) network.Tunnels {
+	if tunnels, has := of.(network.Tunnels); has && !n.Config.Network.Isolated {
+		return tunnels
+	}
+	return nil
 }
 
 // witnessLimit is how long a controller that hangs may keep a new node from being ready.

@@ -82,7 +82,8 @@ func (r *replica) report(ctx context.Context) cluster.ControllerReport {
 	limited, cancel := context.WithTimeout(ctx, r.daemon.scaled(reportTimeout))
 	defer cancel()
 	report := r.daemon.report(ctx)
-	if err := r.db.Sync(limited); err != nil {
+	// Where most disks are slow, a read may take longer than the leader waits for this report.
+	if err := r.db.Sync(limited); err != nil && r.daemon.member.Slack() == 0 {
 		report.Cause, report.Reason = cluster.CauseNoQuorum, "the controller does not reach a quorum of the controllers"
 	}
 	report.MissingImages, report.Differing = r.images.Missing(), r.settings.Differing(r.db.Latest())
@@ -92,8 +93,11 @@ func (r *replica) report(ctx context.Context) cluster.ControllerReport {
 // report returns the part of the report that needs no open store.
 func (d controllerDaemon) report(ctx context.Context) cluster.ControllerReport {
 	report := cluster.ControllerReport{Node: d.ownNode(), Version: d.Version, Identities: d.ownIdentities(), NoScheduler: !d.schedulerAnswers()}
+	report.DiskProblem = d.diskProblem
 	if d.member != nil {
 		report.Member, report.Unreached = d.member.ID(), d.member.Unreached(ctx)
+		disk := d.member.Disk()
+		report.SlowDisk, report.DiskProblem = disk.Slow, disk.Problem
 	}
 	if _, err := config.Load(d.File); err != nil {
 		report.FileProblem = err.Error()

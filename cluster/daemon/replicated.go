@@ -26,11 +26,12 @@ const retryPause = time.Second
 
 // Why a controller refuses requests.
 const (
-	reasonStarting = "the controller is starting, and has not reached a quorum of the controllers; start the others if this lasts"
-	reasonOutdated = "a newer version of ciao has migrated the store; upgrade this controller"
-	reasonDiskFull = "the controller's disk is full, so its member of the store has stopped; free some space there"
-	reasonRemoved  = "this machine is no longer a controller; use another one"
-	reasonAhead    = "this learner has a newer version than the store, which only a voter may migrate; upgrade the voters"
+	reasonStarting   = "the controller is starting, and has not reached a quorum of the controllers; start the others if this lasts"
+	reasonOutdated   = "a newer version of ciao has migrated the store; upgrade this controller"
+	reasonDiskFull   = "the controller's disk is full, so its member of the store has stopped; free some space there"
+	reasonDiskFailed = "the controller cannot write to its disk, so its member of the store has stopped; repair the disk"
+	reasonRemoved    = "this machine is no longer a controller; use another one"
+	reasonAhead      = "this learner has a newer version than the store, which only a voter may migrate; upgrade the voters"
 )
 
 var (
@@ -41,11 +42,14 @@ var (
 // runReplicated runs a controller with its member of a replicated store. While it cannot serve, it
 // stays up to tell clients and the leader why.
 func (d controllerDaemon) runReplicated(ctx context.Context) error {
+	settings := d.etcdServer(d.logger)
+	if err := d.awaitDisk(ctx, settings); err != nil || ctx.Err() != nil {
+		return err
+	}
 	// A killed leader leaves this behind, and may never lead again.
 	if err := os.RemoveAll(d.stagedArchive()); err != nil {
 		return err
 	}
-	settings := d.etcdServer(d.logger)
 	settings.Peers = &etcdembed.Peers{
 		Name:      d.ownNode(),
 		Listen:    d.Config.Controller.Store.Listen,
@@ -79,6 +83,22 @@ func (d controllerDaemon) runReplicated(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// awaitDisk refuses requests while the store's disk is read-only or failing. A failed write ends
+// etcd and with it the process, so it is the next process that reports the cause.
+func (d controllerDaemon) awaitDisk(ctx context.Context, settings etcdembed.Config) error {
+	problem := etcdembed.CheckWritable(settings)
+	if problem == nil {
+		return nil
+	}
+	d.diskProblem = problem.Error()
+	return d.refuseWhile(ctx, cluster.CauseStoreDisk, reasonDiskFailed, func(ctx context.Context) error {
+		d.logger.Error("cannot write to the store's disk", "error", problem)
+		for wait.Sleep(ctx, retryPause) == nil && etcdembed.CheckWritable(settings) != nil {
+		}
+		return nil
+	})
 }
 
 // runMember closes the member when ctx ends, or the member or its controller has failed.

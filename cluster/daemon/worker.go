@@ -1,11 +1,9 @@
 package daemon
 
 import (
-	"net/netip"
 	"path/filepath"
 
 	"github.com/ciaocloud/ciao/cluster/data/restic"
-	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/launcher"
@@ -36,19 +34,11 @@ func (n node) worker(volumes *local.Driver, disks storage.Driver) (*worker.Worke
 }
 
 func (n node) restic(box *sandbox.Sandbox, volumes *local.Driver) (*restic.Runner, error) {
-	blocked, err := parsePrefixes("network.blocked", n.Config.Network.Blocked)
+	reach, err := outboundNetwork(n.Config.Network)
 	if err != nil {
 		return nil, err
-	}
-	allowed, err := parsePrefixes("network.allowed", n.Config.Network.Allowed)
-	if err != nil {
-		return nil, err
-	}
-	if underlay, err := netip.ParsePrefix(n.Config.Network.Address); err == nil { // the machine of an isolated node may have no address there
-		blocked = append(blocked, underlay)
 	}
 	// A full disk must not keep the launcher from starting. The runner creates the directory again.
 	caches, _ := volumes.Area(worker.CacheArea)
-	reach := proxy.Network{Blocked: blocked, Allowed: allowed, Upstream: s3Proxy(n.Config.Network)}
 	return restic.New(restic.Config{Sandbox: box, Directory: caches, Network: reach, TimeScale: n.Config.TimeScale}), nil
 }

@@ -242,6 +242,12 @@ type Sampler interface {
 	Statistics(ctx context.Context, ids []string) ([]cluster.InstanceStatistics, error)
 }
 
+// Pinger is a driver whose engine is another program, which may freeze.
+type Pinger interface {
+	// Ping returns an error unless the engine answers. It costs little.
+	Ping(ctx context.Context) error
+}
+
 // Housed is a driver whose carriers need space on a disk that is not the launcher's.
 type Housed interface {
 	// Full says in one sentence why that disk has no room for another carrier; empty when it has,

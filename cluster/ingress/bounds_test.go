@@ -67,7 +67,7 @@ func TestLowestUploadRate(t *testing.T) {
 				}
 				send.Close()
 			}()
-			u := newUpload(source, defaultLimits(1).stall, scarcePerByte)
+			u := newUpload(source, defaultLimits(1).lag, scarcePerByte)
 			body, err := u.open()
 			require.NoError(t, err)
 			if _, err := io.Copy(io.Discard, body); err != want {
@@ -113,7 +113,7 @@ func TestStalledReader(t *testing.T) {
 
 func TestSlowClientsAreCutOffOnlyWhileSlotsAreScarce(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(l *limits) { l.stall = 50 * time.Millisecond })
+	r := newRig(t, func(l *limits) { l.lag = 50 * time.Millisecond })
 	r.site("blue", 2, map[string][]routing.Backend{"blue": {r.instance("a", says("a"))}}, routing.Route{})
 	first, sendFirst := io.Pipe()
 	patient := post(r.client(2), blueURL, first)

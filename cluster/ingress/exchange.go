@@ -80,6 +80,8 @@ type exchange struct {
 	attempts int
 	length   int64 // of the response's body, if it is known
 	copied   int64 // of that
+	// since when the proxy has waited for more of a body of known length
+	starved time.Time
 
 	compressor *gzip.Writer
 	stalled    bool // the client has stopped reading
@@ -87,6 +89,7 @@ type exchange struct {
 	status  int
 	bytes   atomic.Int64
 	problem string
+	awaited refusal // the failure during which the client gave up
 }
 
 func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
@@ -291,8 +294,9 @@ func (x *exchange) Write(data []byte) (n int, err error) {
 	} else {
 		n, err = (*wire)(x).Write(data)
 	}
-	if x.copied += int64(n); x.copied < x.length && err == nil {
+	if x.copied, x.starved = x.copied+int64(n), (time.Time{}); x.copied < x.length && err == nil {
 		err = x.FlushError()
+		x.starved = time.Now()
 	}
 	return n, err
 }
@@ -336,11 +340,15 @@ func (x *exchange) finish(aborted bool) {
 	if x.unreadBody() { // the server reads some of it, so that the client gets the response before a reset
 		_ = control.SetReadDeadline(time.Now().Add(x.proxy.limits.linger))
 	}
+	broken := false
 	switch {
 	case x.stalled:
 		x.problem = fmt.Sprintf("the response was cut off, because the client read nothing for %s", cluster.Duration(x.patience))
-	case aborted && x.problem == "" && x.request.Context().Err() == nil:
-		x.problem = "the response was cut off"
+	case !aborted || x.problem != "":
+	case x.request.Context().Err() == nil:
+		x.problem, broken = "the response was cut off", true
+	case !x.starved.IsZero() && time.Since(x.starved) >= impatience:
+		x.problem, broken = "the response stalled, and the client gave up", true
 	}
 	x.status = cmp.Or(x.status, http.StatusInternalServerError)
 	if x.route != nil && x.route.log != nil {
@@ -356,6 +364,9 @@ func (x *exchange) finish(aborted bool) {
 			Instance: x.instance,
 			Error:    x.problem,
 		})
+	}
+	if x.route != nil && x.route.outcomes != nil {
+		x.count(broken)
 	}
 	x.proxy.account(x)
 }

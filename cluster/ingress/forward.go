@@ -63,7 +63,7 @@ func (x *exchange) forward() (failure error) {
 		_ = http.NewResponseController(x.ResponseWriter).EnableFullDuplex()
 		patience, perByte := x.patience, x.patience
 		if scarce {
-			perByte = scarcePerByte
+			patience, perByte = p.limits.lag, scarcePerByte
 		}
 		if x.route.H2C && r.ProtoMajor == 2 && r.ContentLength < 0 {
 			patience = 0 // a gRPC stream may stay idle, like a WebSocket
@@ -203,6 +203,7 @@ func (x *exchange) acquire(s *search) error {
 		case <-wake:
 		case <-time.After(pause):
 		case <-x.request.Context().Done():
+			x.awaited = s.failure
 			return errClientGone.because(errClientGone.text + " while it waited: " + s.failure.detail)
 		}
 		s.tried = nil // also after a wake-up, or frequent updates could prevent every retry
@@ -251,7 +252,9 @@ func (x *exchange) attempt(out *http.Request) (response *http.Response, sent boo
 func (x *exchange) accept(out *http.Request, response *http.Response) (*http.Response, error) {
 	x.keepAffinity(response.Header)
 	if response.StatusCode != http.StatusSwitchingProtocols && response.StatusCode >= http.StatusOK {
-		x.length = response.ContentLength
+		if x.length = response.ContentLength; x.length > 0 {
+			x.starved = time.Now()
+		}
 		x.beginCompression(response)
 		return response, nil
 	}

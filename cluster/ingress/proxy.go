@@ -56,7 +56,8 @@ type limits struct {
 	clientIdle time.Duration // longer than the 60 s of common load balancers
 	// for a client that neither sends its body nor reads the response
 	patience time.Duration
-	stall    time.Duration // the same, while slots are scarce; see admit
+	stall    time.Duration // for one that does not read, while slots are scarce; see admit
+	lag      time.Duration // how far an upload may then fall behind the minimum rate
 	linger   time.Duration // for the rest of a body that nobody needs, and before a shutdown closes idle connections
 
 	wait        time.Duration // for a backend that takes the request
@@ -79,6 +80,7 @@ func defaultLimits(scale float64) limits {
 		approval:          30 * time.Second,
 		clientIdle:        2 * time.Minute,
 		stall:             time.Minute,
+		lag:               time.Minute,
 		linger:            2 * time.Second,
 		wait:              scaled(10 * time.Second),
 		dial:              scaled(3 * time.Second),

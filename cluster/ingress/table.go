@@ -31,6 +31,7 @@ type table struct {
 	instances    map[string]bool // ids of the backends
 	certificates map[string]*certificate
 	logs         map[string]*requestLog // by service id
+	outcomes     map[string]*outcomes   // by host and path
 	turns        map[string]*int        // service.next, by service id
 	tenants      map[string]*tenant
 	logins       map[loginsKey]*logins
@@ -60,6 +61,7 @@ type route struct {
 	segments    []string // of Path, as looseSegments returns them
 	service     *service
 	log         *requestLog        // nil for the web UI
+	outcomes    *outcomes          // nil for the web UI, and without a backend
 	clients     *httplimit.Counter // bounds each client's requests; nil except for the web UI
 }
 
@@ -84,6 +86,7 @@ func (p *Proxy) compile(state routing.State, old *table) *table {
 		instances:    make(map[string]bool, len(old.instances)),
 		certificates: make(map[string]*certificate, len(state.Certificates)),
 		logs:         make(map[string]*requestLog, len(old.logs)),
+		outcomes:     make(map[string]*outcomes, len(old.outcomes)),
 		turns:        make(map[string]*int, len(old.turns)),
 	}
 	for id, source := range state.Certificates {
@@ -129,6 +132,7 @@ func (p *Proxy) addSite(t, old *table, subnet string, site routing.Site) {
 		r := compile(source)
 		t.logs[r.Service] = cmp.Or(t.logs[r.Service], old.logs[r.Service], &requestLog{})
 		r.log = t.logs[r.Service]
+		t.countOutcomes(old, r)
 		r.segments, _ = looseSegments(r.Path)
 		if r.Rules != nil {
 			r.rules, r.Allow = *r.Rules, r.Rules.Allow
@@ -146,6 +150,19 @@ func (p *Proxy) addSite(t, old *table, subnet string, site routing.Site) {
 		}
 		h.routes, h.guarded = append(h.routes, r), h.guarded || r.guarded()
 	}
+}
+
+// countOutcomes continues the count of a route's failures, unless it has a new instance, which may
+// be the remedy.
+func (t *table) countOutcomes(old *table, r *route) {
+	if len(r.service.backends) == 0 {
+		return
+	}
+	name := r.Host + r.Path
+	if r.outcomes = old.outcomes[name]; r.outcomes == nil || slices.ContainsFunc(r.service.backends, func(b *backend) bool { return !old.instances[b.Instance] }) {
+		r.outcomes = &outcomes{}
+	}
+	t.outcomes[name] = r.outcomes
 }
 
 func (p *Proxy) addService(t, old *table, subnet string, site routing.Site, id string) *service {

@@ -15,6 +15,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -29,12 +30,13 @@ const (
 )
 
 // ask sends the request, if the token's cluster answers at the address.
-func (e Enrollment) ask(ctx context.Context, request []byte) (joined api.Joined, err error) {
+func (e Enrollment) ask(ctx context.Context, request []byte, probePort int) (joined api.Joined, err error) {
 	host, address, err := endpoint(e.Address)
 	if err != nil {
 		return joined, err
 	}
-	body, err := json.Marshal(api.JoinCluster{Secret: e.Token.Secret, Name: e.Name, Request: string(request), Time: time.Now(), Replace: e.Replace})
+	body, err := json.Marshal(api.JoinCluster{Secret: e.Token.Secret, Name: e.Name, Request: string(request), Time: time.Now(), Replace: e.Replace,
+		Address: e.Underlay, AddressKind: e.UnderlayKind, ProbePort: probePort})
 	if err != nil {
 		return joined, err
 	}
@@ -42,6 +44,28 @@ func (e Enrollment) ask(ctx context.Context, request []byte) (joined api.Joined,
 	defer transport.CloseIdleConnections()
 	_, err = call(ctx, transport, http.MethodPost, address, api.JoinPath, body, &joined)
 	return joined, err
+}
+
+// askWithProbe is ask while the machine answers the controller's test connection.
+func (e Enrollment) askWithProbe(ctx context.Context, request []byte) (joined api.Joined, err error) {
+	listener, err := e.Listen(ctx)
+	if err != nil {
+		return joined, err
+	}
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer listener.Close()
+	serving.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = conn.Write(request) // it is public, and fits into the socket's buffer
+			conn.Close()
+		}
+	})
+	return e.ask(ctx, request, listener.Addr().(*net.TCPAddr).Port)
 }
 
 // call sends one request to the API, and reads the answer into result unless it is empty.
@@ -116,7 +140,11 @@ func (e Enrollment) verify(host string, shown []*x509.Certificate) error {
 	case err != nil:
 		return stranger
 	case server.VerifyHostname(host) != nil:
-		return fmt.Errorf("%w: the cluster's certificate is for %s, not for %s: use one of those", cluster.ErrInvalid, strings.Join(certs.Inspect(server).Names, ", "), host)
+		remedy := "use one of those"
+		if net.ParseIP(host).To4() != nil {
+			remedy += ", or if NAT hides them, run `ciao init --public-address " + host + "` on that machine first"
+		}
+		return fmt.Errorf("%w: the cluster's certificate is for %s, not for %s: %s", cluster.ErrInvalid, strings.Join(certs.Inspect(server).Names, ", "), host, remedy)
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
+	"net/netip"
 	"os"
 	"time"
 
@@ -28,7 +30,12 @@ type Enrollment struct {
 	Name    string            // host name of the node, which no other may have
 	// give up the node that has the name, as lost, if it is not connected
 	Replace bool
-	PKI     config.PKI // where the machine keeps its key and certificates
+	// where the machine expects its tunnels to end; zero for a node that is not a machine
+	Underlay     netip.Addr
+	UnderlayKind api.AddressKind
+	// Listen opens a TCP port on which the controller tests a new public address; it may be nil.
+	Listen func(context.Context) (net.Listener, error)
+	PKI    config.PKI // where the machine keeps its key and certificates
 }
 
 // Membership is what the cluster has answered. Nothing of it is written before Save.
@@ -38,10 +45,11 @@ type Membership struct {
 	Settings  api.SharedSettings // that the cluster file takes over
 	ClockSkew time.Duration      // how far this machine's clock is ahead of the cluster's
 
+	answer      api.Joined
+	network     map[string]any // further keys of that section, which are the machine's own
 	enrollment  Enrollment
 	certificate *x509.Certificate // of the launcher
 	authority   *x509.Certificate
-	revoked     []byte // DER; nil without a list
 }
 
 // Enroll asks the cluster to make this machine a node. It writes only the machine's key, which the
@@ -62,12 +70,16 @@ func Enroll(ctx context.Context, e Enrollment) (*Membership, error) {
 	if err != nil {
 		return nil, err
 	}
-	joined, err := e.ask(ctx, request)
+	joined, err := e.ask(ctx, request, 0)
+	if cluster.CauseOf(err) == api.CauseProbeNeeded && e.Listen != nil {
+		joined, err = e.askWithProbe(ctx, request)
+	}
 	if err != nil {
 		return nil, err
 	}
 	m := &Membership{
-		Node: joined.Node, Again: joined.Again, Settings: joined.Settings, ClockSkew: time.Since(joined.Time), enrollment: e, revoked: joined.Revoked,
+		Node: joined.Node, Again: joined.Again, Settings: joined.Settings, ClockSkew: time.Since(joined.Time), enrollment: e, answer: joined,
+		network: map[string]any{},
 	}
 	if m.authority, err = certs.ParseCertificate([]byte(joined.Authority)); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"time"
 
 	engine "github.com/docker/docker/client"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/templates"
@@ -31,6 +33,11 @@ type First struct {
 	// Address is the host name or address at which other machines reach this one. It defaults to
 	// that of the link with the default route.
 	Address string
+	// PublicAddress is the machine's address in front of 1:1 NAT, or NoPublicAddress. A new one is
+	// also the default of Address.
+	PublicAddress string
+	// Encrypt turns the encryption of tunnels on, or declines it; nil changes nothing.
+	Encrypt *bool
 	// APINames are more names and addresses for the API's certificate. Earlier ones are kept.
 	APINames []string
 	// External is the egress mode, config.OwnAddress or config.SharedAddress. It defaults to what
@@ -75,10 +82,8 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 	if err != nil {
 		return "", token, err
 	}
-	if first.Tell != nil {
-		for _, line := range report {
-			first.Tell(line)
-		}
+	for _, line := range report {
+		tell(first.Tell, line)
 	}
 	settings, _, err := m.found(ctx, first)
 	if err != nil {
@@ -93,6 +98,9 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 	address, _, err = net.SplitHostPort(settings.Controller.Address)
 	if err == nil {
 		token, err = m.token(ctx, settings)
+	}
+	if err == nil {
+		err = settleEncryption(ctx, settings, first)
 	}
 	return address, token, err
 }
@@ -135,6 +143,9 @@ func (m Machine) mayInit(first First) error {
 	if first.Address != "" && net.ParseIP(first.Address) == nil && !cluster.ValidHostname(first.Address) {
 		return fmt.Errorf("%w: --address %q is neither a host name nor an address such as 192.168.1.10, without a port", cluster.ErrInvalid, first.Address)
 	}
+	if err := checkPublicAddress(first.PublicAddress); err != nil {
+		return err
+	}
 	for _, name := range first.APINames {
 		if net.ParseIP(name) == nil && !cluster.ValidHostname(name) {
 			return fmt.Errorf("%w: --api-name %q must be a host name or an IP address, without a port", cluster.ErrInvalid, name)
@@ -159,6 +170,11 @@ func (m Machine) mayInit(first First) error {
 func (m Machine) settle(ctx context.Context, first First) (settings config.Cluster, err error) {
 	present, err := os.ReadFile(m.ClusterFile())
 	text := string(present)
+	had, _ := config.Load(m.ClusterFile()) // a new machine has none
+	network, failure := first.place(had)
+	if failure != nil {
+		return settings, failure
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		var link string
 		if link, first.Address, err = place(first.Address); err == nil {
@@ -178,8 +194,10 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 		}
 		changes[section].(map[string]any)[key] = value
 	}
+	for key, value := range network {
+		set("network", key, value)
+	}
 	if first.Address != "" {
-		had, _ := config.Load(m.ClusterFile()) // a new machine has none
 		controller, schedulers := movedTo(had, first.Address)
 		set("scheduler", "addresses", schedulers)
 		set("controller", "address", controller)
@@ -187,7 +205,7 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 	if first.Placement != "" {
 		set("scheduler", "placement", first.Placement)
 	}
-	if had, _ := config.Load(m.ClusterFile()); first.MemoryStore != nil && *first.MemoryStore != had.Controller.Store.Memory {
+	if first.MemoryStore != nil && *first.MemoryStore != had.Controller.Store.Memory {
 		set("controller", "store", map[string]bool{"memory": *first.MemoryStore})
 	}
 	if present == nil {
@@ -250,6 +268,8 @@ func (m Machine) newSettings(link string) (string, error) {
 	})
 }
 
+const tokenPatience = 15 * time.Second
+
 // token creates a token for the next machines.
 func (m Machine) token(ctx context.Context, settings config.Cluster) (api.Token, error) {
 	operator, err := client.New(operatorConfig(settings, apiAddress(settings)))
@@ -257,5 +277,11 @@ func (m Machine) token(ctx context.Context, settings config.Cluster) (api.Token,
 		return api.Token{}, err
 	}
 	defer operator.Close()
-	return operator.CreateToken(ctx, api.CreateToken{})
+	// After an upgrade the controller may still be starting, or the lead may be moving.
+	for until := time.Now().Add(tokenPatience); ; {
+		token, err := operator.CreateToken(ctx, api.CreateToken{})
+		if !errors.Is(err, cluster.ErrUnavailable) || time.Now().After(until) || wait.Sleep(ctx, time.Second) != nil {
+			return token, err
+		}
+	}
 }

@@ -23,6 +23,10 @@ type Newcomer struct {
 	Replace bool   // give up the node that has the name, as lost, if it is not connected
 	// the node runs no CNCIs, so its network need not grant addresses
 	ComputeOnly bool
+	// PublicAddress is the machine's address in front of 1:1 NAT, or NoPublicAddress. By default it
+	// keeps the present one, or takes the one that the cluster sees if it needs that.
+	PublicAddress string
+	Tell          func(sentence string) // reports choices and warnings; may be nil
 }
 
 // Join makes this machine a node of a cluster and returns when that is ready. It may be repeated
@@ -34,6 +38,9 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 	}
 	if had, _ := config.Load(m.ClusterFile()); exists(m.pki().CAKeyFile()) && !had.Replicated() {
 		return node, 0, fmt.Errorf("%w: this machine is the first one of a cluster: run `ciao leave` first", cluster.ErrConflict)
+	}
+	if err := checkPublicAddress(n.PublicAddress); err != nil {
+		return node, 0, err
 	}
 	if err := m.check(ctx); err != nil {
 		return node, 0, err
@@ -50,8 +57,12 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 		}
 	}
 	enrollment := Enrollment{Address: n.Address, Token: n.Token, Name: n.Name, Replace: n.Replace, PKI: m.pki()}
+	enrollment.Underlay, enrollment.UnderlayKind = n.underlay(had)
+	enrollment.Listen = func(ctx context.Context) (net.Listener, error) { return m.listenForProbe(ctx, n.Address, had) }
 	var known []string // controllers to ask if that of the address does not serve
 	switch {
+	case had.Replicated() && exists(m.pki().CAKeyFile()) && n.PublicAddress != "" && n.PublicAddress != had.Network.PublicAddress:
+		return node, 0, fmt.Errorf("%w: this machine is a controller: change its address with `ciao init --public-address`", cluster.ErrConflict)
 	case had.Replicated() && exists(m.pki().CAKeyFile()):
 		return m.rejoinController(ctx, enrollment)
 	case had.Replicated():
@@ -75,6 +86,11 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 	if err != nil {
 		return node, 0, err
 	}
+	if moved := n.place(had, member); moved != "" {
+		link = moved
+	} else if had.Network.Underlay != "" {
+		link = had.Network.Underlay
+	}
 	first, err := m.fitNetwork(ctx, n, link, member.Settings.Network)
 	if err != nil {
 		return node, 0, err
@@ -85,8 +101,13 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 	if err := m.start(ctx); err != nil {
 		return node, 0, err
 	}
-	node, err = m.await(ctx, member.Settings.Name)
-	return node, member.ClockSkew, err
+	if node, err = m.await(ctx, member.Settings.Name); err != nil {
+		return node, member.ClockSkew, member.explainTranslation(node, err)
+	}
+	if member.answer.Exposed {
+		tell(n.Tell, clearTextWarning)
+	}
+	return node, member.ClockSkew, nil
 }
 
 // enrollPatiently asks again while the cluster answers that it is too busy, as when many machines

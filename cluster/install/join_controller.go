@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/config/directory"
 )
 
 // rejoinController repeats a join on one of several controllers, which keeps its role. It restarts
@@ -18,6 +19,10 @@ func (m Machine) rejoinController(ctx context.Context, e Enrollment) (node api.N
 	}
 	switch member, err := enrollAnywhere(ctx, e, otherAPIs(settings), scaled(dialLimit)); {
 	case err == nil:
+		// After a restore elsewhere, no address that this machine knows may lead to the cluster.
+		if err := directory.Save(settings, append([]string{member.Settings.Controller.Address}, otherAPIs(settings)...), member.Settings.Scheduler.Addresses); err != nil {
+			return node, 0, err
+		}
 		// A controller's addresses are its own, and it adopts ratios from the store.
 		own := settings.Scheduler
 		member.Settings.Controller.Address = settings.Controller.Address

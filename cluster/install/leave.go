@@ -81,6 +81,8 @@ func (m Machine) leave(ctx context.Context, force bool, save SaveBackup, moving 
 	switch {
 	case moving != nil && errors.Is(err, cluster.ErrTimeout): // the moves continue
 		return "", err
+	case moving != nil && err != nil: // the user wants to keep the data
+		return "", fmt.Errorf("%w; nothing was deleted, so repeat the command once that is remedied", err)
 	case err != nil:
 		return "", overridable(err)
 	}
@@ -204,7 +206,7 @@ func (m Machine) removeRemains(ctx context.Context, settings config.Cluster) err
 	if err != nil || id == "" {
 		return err
 	}
-	if err := closePorts(ctx, settings); err != nil {
+	if err := errors.Join(closePorts(ctx, settings), m.closeProbePort(ctx)); err != nil {
 		return err
 	}
 	return Remains{

@@ -128,9 +128,6 @@ func (f First) restoredWayOut(ctx context.Context, present string, fresh bool, t
 func (m Machine) fitNetwork(ctx context.Context, n Newcomer, link string, shared api.SharedNetwork) (string, error) {
 	present, err := config.Load(m.ClusterFile())
 	again := err == nil
-	if again {
-		link = present.Network.Underlay
-	}
 	has, err := mtuOf(link)
 	if err != nil {
 		return "", err
@@ -157,8 +154,9 @@ func (m Machine) fitNetwork(ctx context.Context, n Newcomer, link string, shared
 	return text, nil
 }
 
-// recoverLimit is more than a node needs to notice that its tunnels work again.
-const recoverLimit = 4 * time.Second
+// recoverLimit is more than a node needs to notice that its tunnels work again. WireGuard repeats a
+// lost handshake after 5 s.
+const recoverLimit = 8 * time.Second
 
 // cutOff tells when it is no use to wait for a node, because its tunnels do not work.
 type cutOff struct{ since time.Time }

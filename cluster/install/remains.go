@@ -114,14 +114,17 @@ func (r Remains) Spaces() *kernel.Spaces {
 // slow at each.
 func (r Remains) Networks(ctx context.Context) error {
 	spaces := r.Spaces()
-	network := kernel.NewNode(kernel.NodeConfig{Cluster: r.Cluster, Node: r.Node, Parent: r.Underlay, Machine: r.Machine, Final: true})
+	node := kernel.NewNode(kernel.NodeConfig{Cluster: r.Cluster, Node: r.Node, Parent: r.Underlay, Machine: r.Machine, Final: true})
 	instances, err := spaces.List(ctx)
 	var group errgroup.Group
-	group.Go(func() error { return errors.Join(err, network.Remove(ctx)) })
+	group.Go(func() error { return errors.Join(err, node.Remove(ctx)) })
 	for _, instance := range instances {
 		group.Go(func() error { return spaces.Remove(ctx, instance) })
 	}
 	err = group.Wait()
+	if r.Machine && err == nil { // tunnels that remain must stay encrypted
+		err = node.Mesh(network.MeshSite{}, config.Launcher{Directory: r.Directory}.WireGuardKeyFile()).Remove(ctx)
+	}
 	if r.Shared {
 		out := kernel.WayOutConfig{Cluster: r.Cluster, State: config.Launcher{Directory: r.Directory}.WayOutFile()}
 		err = errors.Join(err, kernel.NewWayOut(out).Remove(ctx))

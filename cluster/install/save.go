@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/launcher/mesh"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -21,8 +22,17 @@ import (
 // none begins with the text first, which has what the cluster does not know, such as the machine's
 // link to the underlay.
 func (m *Membership) Save(file, first string) error {
-	if err := m.saveSettings(file, first); err != nil {
+	settings, err := m.saveSettings(file, first)
+	if err != nil {
 		return err
+	}
+	if m.answer.Encryption.Encrypts() {
+		if err := os.MkdirAll(settings.Launcher.Directory, 0o711); err != nil { // QEMU passes through it
+			return err
+		}
+		if err := mesh.Seed(settings.Launcher.MeshFile(), m.answer.Encryption); err != nil {
+			return err
+		}
 	}
 	return m.SaveCertificates()
 }
@@ -48,7 +58,7 @@ func (m *Membership) SaveCertificates() error {
 
 // saveRevoked writes the list of revoked certificates, unless the machine has a newer one.
 func (m *Membership) saveRevoked() error {
-	if len(m.revoked) == 0 {
+	if len(m.answer.Revoked) == 0 {
 		return nil
 	}
 	name := m.enrollment.PKI.Revoked
@@ -59,17 +69,17 @@ func (m *Membership) saveRevoked() error {
 	if err != nil {
 		return err
 	}
-	return list.Take(m.revoked)
+	return list.Take(m.answer.Revoked)
 }
 
 // saveSettings brings the cluster file up to date.
-func (m *Membership) saveSettings(file, first string) error {
+func (m *Membership) saveSettings(file, first string) (none config.Cluster, err error) {
 	present, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		present, err = []byte(first), nil
 	}
 	if err != nil {
-		return fmt.Errorf("read the cluster file: %w", err)
+		return none, fmt.Errorf("read the cluster file: %w", err)
 	}
 	text := string(present)
 	own := map[string]any{
@@ -78,15 +88,14 @@ func (m *Membership) saveSettings(file, first string) error {
 	if had, err := config.Parse(file, present); err == nil && len(had.Network.Allowed) > 0 {
 		own["network"] = map[string]any{"allowed": []string{}} // the cluster omits an empty list
 	}
-	for _, settings := range []any{own, m.Settings} {
+	for _, settings := range []any{own, m.Settings, map[string]any{"network": m.network}} {
 		data, err := json.Marshal(settings)
 		if err != nil {
-			return err
+			return none, err
 		}
 		if text, err = yamlfile.Merge(text, data); err != nil {
-			return fmt.Errorf("%s: %w", file, err)
+			return none, fmt.Errorf("%s: %w", file, err)
 		}
 	}
-	_, err = WriteClusterFile(file, text)
-	return err
+	return WriteClusterFile(file, text)
 }

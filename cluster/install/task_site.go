@@ -123,6 +123,9 @@ func ownHost(settings config.Cluster) (string, error) {
 	if host, _, _ := net.SplitHostPort(settings.Controller.Listen); host != "" && !net.ParseIP(host).IsUnspecified() {
 		return host, nil
 	}
+	if settings.Network.PublicAddress != "" {
+		return settings.Network.PublicAddress, nil
+	}
 	if prefix, err := netip.ParsePrefix(settings.Network.Address); err == nil && !settings.Network.Isolated {
 		return prefix.Addr().String(), nil
 	}

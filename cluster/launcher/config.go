@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/move/movehost"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/launcher/mesh"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/storage"
@@ -33,6 +34,14 @@ type Config struct {
 	// Watch, if not nil, runs once the network is set up and tells its condition until ctx ends.
 	// The node is not ready before the first one, nor while that has a problem.
 	Watch func(ctx context.Context, tell func(network.Condition))
+	// Mesh keeps the links to the other machines; nil on a node that is not a machine. The launcher
+	// runs it. Disturbed, which may be nil, tells it of changes by other programs.
+	Mesh      *mesh.Keeper
+	Disturbed <-chan struct{}
+	// Tunnels are tested at a bounded rate; nil tests none.
+	Tunnels network.Tunnels
+	// ProbeDisk tests the disk of Directory every few seconds; nil does not. See [ProbeDisk].
+	ProbeDisk func(directory string) error
 	// Streams reaches controllers for logs and commands; nil disables them.
 	Streams StreamDialer
 	// Images fetches uploaded images; nil refuses instances that start from them.

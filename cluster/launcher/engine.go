@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // engine watches one driver. It passes changes on to the owners. After the driver's engine was
@@ -27,6 +28,7 @@ type engine struct {
 const (
 	listTimeout = 10 * time.Second
 	listAgain   = time.Second // while the engine is down
+	pingEvery   = 6 * time.Second
 )
 
 // recheck makes run check the engine, because it did not answer.
@@ -38,6 +40,9 @@ func (e *engine) run(ctx context.Context) {
 		again.Stop()
 	}
 	defer again.Stop()
+	if pinger, able := e.driver.(driver.Pinger); able {
+		e.launcher.group.Go(func() { e.ping(ctx, pinger) })
+	}
 	for {
 		missed := false
 		select {
@@ -58,6 +63,18 @@ func (e *engine) run(ctx context.Context) {
 		if !e.check(ctx, missed) {
 			again.Reset(e.launcher.config.scaled(listAgain))
 		}
+	}
+}
+
+// ping has an engine checked when it stops answering. A frozen engine keeps its connections open,
+// so nothing else would notice that while the node is idle.
+func (e *engine) ping(ctx context.Context, pinger driver.Pinger) {
+	for wait.Sleep(ctx, pingEvery) == nil {
+		limited, cancel := context.WithTimeout(ctx, pingEvery/2)
+		if !e.isDown() && pinger.Ping(limited) != nil {
+			e.recheck()
+		}
+		cancel()
 	}
 }
 
@@ -123,7 +140,9 @@ func (e *engine) setDown(reason error) bool {
 	down := reason != nil
 	news := e.down != down
 	if news && down { // the first error only, because each new text would be reported
-		e.problem = bounded(reason.Error())
+		if e.problem = bounded(reason.Error()); errors.Is(reason, context.DeadlineExceeded) {
+			e.problem = "it accepts requests, and does not answer them in time"
+		}
 	}
 	e.down = down
 	e.launcher.mu.Unlock()

@@ -26,12 +26,13 @@ type fabric struct {
 	changed chan struct{} // signals that there is something to save
 	working chan struct{} // closed after the first Apply without an error
 
-	mu      sync.Mutex
-	ports   []network.Port         // sorted by instance ID
-	subnets map[string]knownSubnet // by id
-	ingress ingressPorts
-	unsaved bool // memory is newer than the disk
-	waiters []chan<- error
+	mu        sync.Mutex
+	ports     []network.Port         // sorted by instance ID
+	subnets   map[string]knownSubnet // by id
+	ingress   ingressPorts
+	encrypted bool // see network.Node
+	unsaved   bool // memory is newer than the disk
+	waiters   []chan<- error
 	applyOutcome
 	unsavedPolicies map[string]bool // subnets whose security groups are newer than the disk
 
@@ -113,7 +114,7 @@ func (f *fabric) apply(ctx context.Context) error {
 
 // wanted is the whole wanted state. It has only the subnets that have a port.
 func (f *fabric) wanted() network.Node {
-	node := network.Node{Ports: slices.Grow([]network.Port(nil), len(f.ports)), Ingress: f.ingress.enabled}
+	node := network.Node{Ports: slices.Grow([]network.Port(nil), len(f.ports)), Ingress: f.ingress.enabled, Encrypted: f.encrypted}
 	var subnets []string
 	for _, port := range f.allPorts() {
 		if _, known := f.subnets[port.Subnet]; !known && (port.Kind == network.Gateway || port.Ingress) {

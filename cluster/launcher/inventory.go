@@ -105,15 +105,19 @@ func (l *Launcher) status() (cluster.NodeState, payload.NodeStatus) {
 		Hostname: l.config.Hostname, Roles: l.roles, Kinds: l.kinds(), Features: l.config.features(),
 		Capacity: l.config.Capacity, Allocated: l.allocated, Version: l.config.Version, Labels: l.config.Labels,
 		Storages: l.reach.shared, Unreached: l.reach.unreached, Addresses: condition.Addresses,
-		ShortOfSpace: l.space.Short(),
+		ShortOfSpace: l.space.Short() || l.observed.disk.Cause != "", Faults: l.faults(),
 	}
 	if facts.Underlay.IsValid() {
 		status.Underlay = append(status.Underlay, facts.Underlay)
 	}
+	if l.config.Mesh != nil {
+		status.Mesh, status.MeshVersion = l.config.Mesh.Status()
+		status.Mesh.Problem = bounded(status.Mesh.Problem)
+	}
 	if l.maintenance {
 		return cluster.NodeMaintenance, status
 	}
-	broken = cmp.Or(l.engineDown(), broken, condition.Problem)
+	broken = cmp.Or(l.engineDown(), broken, meshProblem(status.Mesh), condition.Problem)
 	if status.Reason, status.Impaired = cmp.Or(broken, early, untested, l.noRoom()), broken != ""; status.Reason != "" {
 		return cluster.NodeFull, status
 	}

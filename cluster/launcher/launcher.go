@@ -52,6 +52,8 @@ type Launcher struct {
 	unreadable map[string]bool       // directories that are not touched
 	sent       nodeStatus            // the status that the cluster received last
 
+	observed observed
+
 	reach reach
 	space *space.Monitor // nil if nothing is measured
 
@@ -126,8 +128,10 @@ func (l *Launcher) work(ctx context.Context) {
 	for _, e := range l.engines {
 		l.group.Go(func() { e.run(ctx) })
 	}
+	l.startMesh(ctx)
 	l.group.Go(func() { l.fabric.run(ctx, func() { l.reportStatusChange(true) }) })
 	l.group.Go(func() { l.watchNetwork(ctx) })
+	l.watchFaults(ctx)
 	l.group.Go(func() { l.fabric.keep(ctx) })
 	l.group.Go(func() { l.watchReach(ctx) })
 	l.group.Go(func() { l.deliver(ctx) })
@@ -212,6 +216,7 @@ func (l *Launcher) updateSubnets(all []payload.SubnetPaths) bool {
 func (l *Launcher) disconnected(reason error) {
 	l.logger.Warn("connection to the scheduler lost; reconnecting", "reason", reason)
 	l.outbox.disconnected()
+	l.tellMesh(false)
 }
 
 // sample sends statistics until ctx ends.

@@ -103,7 +103,9 @@ func (l *Link) answered(certificate payload.Certificate) {
 type handler struct{ link *Link }
 
 func (h handler) Connected(_ context.Context, _ ssntp.Identity, resumed bool) {
-	h.link.launcher.Load().outbox.connected(resumed)
+	l := h.link.launcher.Load()
+	l.outbox.connected(resumed)
+	l.tellMesh(true)
 }
 
 func (h handler) Disconnected(_ context.Context, reason error) {

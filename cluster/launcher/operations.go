@@ -106,8 +106,9 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 		return status, j.connect(ctx)
 	case create:
 		if err = j.create(ctx); err == nil && j.record.Kind == cluster.KindContainer {
-			// Its volumes are reported before it runs. An error leaves them unknown.
-			status, _ = j.driver.Status(ctx, j.record.ID)
+			// Its volumes must be known before it runs, because they decide whether it can be
+			// replaced.
+			status, err = j.driver.Status(ctx, j.record.ID)
 		}
 	case start:
 		err = j.start(ctx)

@@ -37,6 +37,9 @@ func (l *Launcher) receive(f ssntp.Frame) {
 			if c.Controllers != nil && l.config.Controllers != nil {
 				l.config.Controllers(*c.Controllers)
 			}
+			if c.Mesh != nil && l.config.Mesh != nil {
+				l.config.Mesh.Take(*c.Mesh)
+			}
 			l.updateSubnets(c.Subnets)
 		})
 	case ssntp.Certificate:

@@ -229,13 +229,15 @@ func writeFile(name string, data []byte, durable bool) error {
 	return cluster.DiskFull(filepath.Dir(name), statefile.Write(name, data, durable))
 }
 
+const lockFile = "lock"
+
 // lockDirectory makes sure that only one launcher uses a directory. The lock ends with release, or
 // with the process.
 func lockDirectory(directory string) (release func() error, err error) {
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return nil, fmt.Errorf("make the launcher's directory: %w", err)
 	}
-	lock := flock.New(filepath.Join(directory, "lock"))
+	lock := flock.New(filepath.Join(directory, lockFile))
 	switch locked, err := lock.TryLock(); {
 	case err != nil:
 		return nil, fmt.Errorf("lock the launcher's directory: %w", err)

@@ -251,7 +251,7 @@ func (m *machine) succeed(o outcome) {
 		m.prepared = connected
 	case create:
 		m.blocked, m.blocks = "", 0
-		m.prepared, m.imageVolumes = created, imageVolumesOf(o.status, "")
+		m.prepared, m.imageVolumes = created, imageVolumesOf(o.status, m.imageVolumes)
 		m.carrier = driver.Status{Condition: driver.Created, Generation: o.generation}
 	case start:
 		m.attempts, m.prepared, m.cause = 0, fresh, ""

@@ -70,6 +70,7 @@ func (c Config) features() []cluster.Feature {
 		cluster.FeatureSnapshots: c.Worker == nil,
 		cluster.FeatureBackups:   c.Worker == nil || ok && !backups.CanBackUp(),
 		cluster.FeatureMoves:     c.Mover == nil,
+		cluster.FeatureMesh:      c.Mesh == nil,
 		cluster.FeatureIngress:   c.Ingress == nil,
 	}
 	return slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return lacks[f] })

@@ -23,6 +23,8 @@ type Node struct {
 	Subnets  []Subnet
 	Ports    []Port
 	Ingress  bool // the node serves the ingress, whose ports an isolated node must open
+	// Encrypted means that the tunnels run through WireGuard, which takes a part of the MTU.
+	Encrypted bool
 }
 
 // Subnet is a tenant's subnet on a node: one bridge and one VXLAN device (RFC 7348). Entries about
@@ -83,7 +85,7 @@ func Unavailable(what string, err error) error {
 
 // NodeFacts is what a node has to know of its network.
 type NodeFacts struct {
-	Underlay netip.Addr // the node's own address on the underlay
+	Underlay netip.Addr // at which other nodes reach this one
 	MTU      int        // of the tenants' ports
 }
 

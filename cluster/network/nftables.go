@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
 )
 
-// VXLANPort is the UDP port of the tunnels. It is not that of RFC 7348, 4789, because Docker's
-// Swarm uses that one on the same machines.
-const VXLANPort = 8890
+// VXLANPort is the UDP port of the tunnels.
+const VXLANPort = cluster.VXLANPort
 
 // Names of rules whose counters show what was refused.
 const (
@@ -24,6 +25,9 @@ const (
 	DHCPServer6     = "dhcp-server-ip6"
 	// headers behind which others could hide, and protocols that are not passed
 	HeadersIP6 = "headers-ip6"
+
+	// a frame of another CNCI than the one that serves its subnet on this node
+	FormerGateway = "former-gateway"
 
 	Other    = "other"
 	Stranger = "stranger" // VXLAN from an address that is not a peer of that network
@@ -65,6 +69,7 @@ func portsTable(allowed allowed) Table {
 			{Name: "addresses", Type: "ifname . ether_addr . ipv4_addr", Elements: allowed.addresses},
 			{Name: "addresses6", Type: "ifname . ether_addr . ipv6_addr", Elements: allowed.addresses6},
 			{Name: "configured", Type: "ifname", Elements: allowed.configured},
+			{Name: "gateways", Type: "ifname . ether_addr", Elements: allowed.gateways},
 			{Name: HeardSet, Type: "ifname", Noted: true, Elements: map[string]bool{}},
 			{Name: "ipv4only", Type: "ifname", Elements: allowed.ipv4Only},
 			{Name: "senders", Type: "ifname . ether_addr", Elements: allowed.senders},
@@ -76,6 +81,7 @@ func portsTable(allowed allowed) Table {
 			}},
 			{Name: "input", Type: "filter", Hook: "input", Priority: priorityBridgeFilter, Policy: "drop"},
 			{Name: "prerouting", Type: "filter", Hook: "prerouting", Priority: priorityBridgeFilter, Policy: "drop", Rules: slices.Concat([]Rule{
+				{FormerGateway, `iifname "cx*" iifname . ether saddr @gateways counter drop`},
 				{"tunnel", `iifname "cx*" ether type ip accept`},
 				// most frames end here; no rule below would drop these
 				{"own", `ip protocol tcp iifname . ether saddr . ip saddr @addresses accept`},
@@ -112,10 +118,20 @@ func InstancesAt(links []string, ports []Port) (instances []string) {
 // whose carriers configure all addresses and routes themselves: if their kernel heard of a router
 // first, it would make a route that collides with the carrier's. Guests without an IPv6 address
 // hear of no router either, or they would wait for DHCPv6.
-type allowed struct{ senders, addresses, addresses6, configured, ipv4Only map[string]bool }
+type allowed struct{ senders, addresses, addresses6, configured, ipv4Only, gateways map[string]bool }
 
 func newAllowed() allowed {
-	return allowed{map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}}
+	return allowed{map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}}
+}
+
+// addGateway closes a subnet's tunnel to the gateway's MAC, if the paths lead to this node. A CNCI
+// that is cut off from the controller does not know that it was replaced. The bridge would learn
+// from its frames, and send it those that are meant for its successor.
+func (a allowed) addGateway(subnet Subnet, own netip.Addr) {
+	gateway := Neighbour{MAC: MACOf(subnet.Gateway).String(), Node: own}
+	if slices.Contains(subnet.Neighbours, gateway) {
+		a.gateways[quoted(VXLANName(subnet.ID))+" . "+gateway.MAC] = true
+	}
 }
 
 func (a allowed) add(port Port) {

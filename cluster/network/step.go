@@ -1,8 +1,10 @@
 package network
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,7 +111,7 @@ func (t TableID) String() string { return t.Family + " " + t.Name }
 func (l Link) describe() string {
 	words := []string{l.Name, "type", string(l.Kind)}
 	if l.Kind == LinkVXLAN {
-		words = append(words, "id", fmt.Sprint(l.Key), "local", l.Local.String(), "dstport", fmt.Sprint(l.Port))
+		words = append(words, "id", fmt.Sprint(l.Key), "local", cmp.Or(l.Local, netip.IPv4Unspecified()).String(), "dstport", fmt.Sprint(l.Port))
 	}
 	if l.Kind == LinkVeth {
 		words = append(words, "peer", l.Peer.Name, "address", l.Peer.MAC)

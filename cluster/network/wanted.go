@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -18,6 +19,8 @@ const Overhead = 14 + 20 + 8 + 8
 type Site struct {
 	Cluster  string
 	Underlay netip.Prefix // the namespace's own address on the underlay
+	// Public is the address at which other nodes reach a node behind NAT; otherwise it is invalid.
+	Public netip.Addr
 	// Underlay6 are the underlay's IPv6 prefixes. Without any, tenants' IPv6 ends at the CNCI.
 	Underlay6 []netip.Prefix
 	MTU       int // of a node's underlay
@@ -31,6 +34,18 @@ type Site struct {
 	Machine bool
 }
 
+// Address returns the address by which other nodes know a node.
+func (s Site) Address() netip.Addr { return cmp.Or(s.Public, s.Underlay.Addr()) }
+
+// Source returns the source address of a node's tunnel packets. Behind NAT it is invalid, and the
+// route chooses: the local address for clear text, and the public one inside WireGuard.
+func (s Site) Source() netip.Addr {
+	if s.Public.IsValid() {
+		return netip.Addr{}
+	}
+	return s.Underlay.Addr()
+}
+
 // DesiredNodeState returns what a node's namespace should contain. The error, of class
 // cluster.ErrInvalid, lists all contradictions.
 func DesiredNodeState(site Site, wanted Node) (Image, error) {
@@ -41,13 +56,14 @@ func DesiredNodeState(site Site, wanted Node) (Image, error) {
 	image.settle()
 	peers, subnets := map[string]bool{}, map[string]Subnet{}
 	for _, subnet := range wanted.Subnets {
-		image.addSubnet(site, subnet.without(site.Underlay.Addr()), peers)
+		image.addSubnet(site, subnet.without(site.Address()), peers)
 		subnets[subnet.ID] = subnet
 	}
 	allowed := newAllowed()
 	for _, port := range wanted.Ports {
 		if port.Kind == Gateway {
 			image.addGateway(site, port, subnets[port.Subnet].Gateway)
+			allowed.addGateway(subnets[port.Subnet], site.Address())
 			continue
 		}
 		image.addPort(site, port)
@@ -55,12 +71,16 @@ func DesiredNodeState(site Site, wanted Node) (Image, error) {
 			allowed.add(port)
 		}
 	}
-	image.addTable(filterPorts(portsTable(allowed), wanted))
+	ports := portsTable(allowed)
+	if wanted.Encrypted {
+		ports = clampSegments(ports, site.MTU)
+	}
+	image.addTable(filterPorts(ports, wanted))
 	if site.Machine {
 		image.addTable(tunnelTable(site.Cluster, peers))
 		peers = nil
 		image.Links[EchoLink] = Link{Name: EchoLink, Kind: LinkVXLAN, Alias: Mark(site.Cluster, "echo", ""), MTU: site.MTU - Overhead, Up: true,
-			Local: site.Underlay.Addr(), Port: VXLANPort}
+			Local: site.Source(), Port: VXLANPort}
 		image.Addresses[Address{EchoLink, netip.PrefixFrom(EchoAddress, 32)}] = true
 	}
 	image.addTable(nodeTable(peers, site.Control, site.MovePort, wanted.Ingress && !site.Machine))
@@ -128,7 +148,7 @@ func (i *Image) addSubnet(site Site, subnet Subnet, peers map[string]bool) {
 	bridge := Link{Name: BridgeName(subnet.ID), Kind: LinkBridge, Alias: mark, MTU: site.MTU - Overhead, Up: true}
 	i.Links[bridge.Name] = bridge
 	tunnel := Link{Name: VXLANName(subnet.ID), Kind: LinkVXLAN, Alias: mark, MTU: site.MTU - Overhead, Up: true,
-		Master: bridge.Name, Key: subnet.Key, Local: site.Underlay.Addr(), Port: VXLANPort}
+		Master: bridge.Name, Key: subnet.Key, Local: site.Source(), Port: VXLANPort}
 	i.Links[tunnel.Name] = tunnel
 	for _, neighbour := range subnet.Neighbours {
 		i.Forwards[Forward{tunnel.Name, neighbour.MAC, neighbour.Node}] = true

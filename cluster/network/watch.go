@@ -38,6 +38,8 @@ type Watcher struct {
 	// Witness asks the cluster for a machine that must answer an echo now, because its node is
 	// connected. The address is invalid if there is none, or the cluster does not answer.
 	Witness func(context.Context) netip.Addr
+	// Port returns the UDP port that the tunnels use now; nil is VXLANPort.
+	Port func() int
 
 	witness netip.Addr // the last valid one
 	misses  int        // echoes in a row that a witness should have answered
@@ -104,7 +106,11 @@ func (w *Watcher) echo(ctx context.Context) {
 	if w.misses++; w.misses < maxMisses {
 		return
 	}
-	w.problem = NoTunnels + fmt.Sprintf("%s does not answer on UDP port %d; let that port through between all machines, both ways", w.witness, VXLANPort)
+	port := VXLANPort
+	if w.Port != nil {
+		port = w.Port()
+	}
+	w.problem = NoTunnels + fmt.Sprintf("%s does not answer on UDP port %d; let that port through between all machines, both ways", w.witness, port)
 	if errors.Is(err, ErrNarrow) {
 		w.problem = NoTunnels + fmt.Sprintf("on the way to %s, %v; `ciao init --mtu` on the first machine makes them smaller", w.witness, err)
 	}

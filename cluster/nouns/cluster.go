@@ -138,8 +138,10 @@ func Staying(node api.Node) error {
 	if more := len(node.Staying) - len(named); more > 0 {
 		named = append(named, fmt.Sprintf("%d more stay, which `ciao show node -o json` names", more))
 	}
-	remedy := "to move those without local data, add or restore a suitable node"
-	if node.WithData {
+	remedy := "to move those without local data, add or uncordon a suitable node"
+	if !slices.ContainsFunc(node.Staying, func(s cluster.Stay) bool { return s.Cause != cluster.CauseEngine && s.Cause != cluster.CauseDisk }) {
+		remedy = "the evacuation continues when the node works again"
+	} else if node.WithData {
 		remedy = "repeat the command to retry at once"
 	} else if slices.ContainsFunc(node.Staying, func(s cluster.Stay) bool { return s.Cause == cluster.CauseLocalVolume }) {
 		remedy = "`ciao evacuate --with-data` also moves volumes; " + remedy

@@ -125,6 +125,8 @@ func Advice(e api.InstanceExplanation) string {
 		return "Its program ended on its own. The log usually says why."
 	case i.State == cluster.Exited:
 		return "Its program has finished. A server must stay in the foreground to keep an instance running."
+	case i.State == cluster.Missing && i.Cause == cluster.CauseEngine:
+		return "The engine of its node does not answer, and the instance may still be running there. It returns when an operator has restarted the engine."
 	case i.State == cluster.Missing:
 		return "Its node has stopped reporting, and the instance may still be running there. It returns with the node, unless an operator marks the node as lost."
 	case i.State == cluster.Stopped:

@@ -176,6 +176,8 @@ type Configure struct {
 	Subnets []SubnetPaths `cbor:"2,keyasint,omitempty"`
 	// for nodes with cluster.FeatureControllers
 	Controllers *Controllers `cbor:"3,keyasint,omitempty"`
+	// for nodes with cluster.FeatureMesh
+	Mesh *Mesh `cbor:"4,keyasint,omitempty"`
 }
 
 // Controllers tells a node where all controllers and schedulers are, each as host:port.

@@ -63,8 +63,22 @@ type NodeStatus struct {
 	Unreached string `cbor:"21,keyasint,omitempty"`
 	// all of its machine; empty while it does not know them
 	Addresses []netip.Addr `cbor:"40,keyasint,omitempty"`
-	// a disk is short of space, so other nodes are preferred
+	// a disk is short of space or has a fault, so other nodes are preferred
 	ShortOfSpace bool `cbor:"140,keyasint,omitempty"`
+	// what does not work at present; the controller decides what follows from it
+	Faults []Fault `cbor:"150,keyasint,omitempty"`
+	// with cluster.FeatureMesh: its links to the other nodes, and the version of its Mesh
+	Mesh        cluster.MeshStatus `cbor:"160,keyasint,omitzero"`
+	MeshVersion uint64             `cbor:"161,keyasint,omitempty"`
+}
+
+// Fault is a node's own observation, which the controller may turn into a cluster.Fault.
+type Fault struct {
+	Cause  cluster.Cause `cbor:"1,keyasint"`
+	Kind   cluster.Kind  `cbor:"2,keyasint,omitempty"`
+	Peer   netip.Addr    `cbor:"3,keyasint,omitzero"` // on the underlay; that node may be dead
+	MTU    int           `cbor:"4,keyasint,omitempty"`
+	Reason string        `cbor:"5,keyasint,omitempty"`
 }
 
 // Inventory is everything that a node has (agent, netagent → scheduler, controllers). The node

@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/notify"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/data/task"
@@ -39,6 +40,8 @@ type front struct {
 	controller *controller.Controller
 	vault      *secret.Vault
 	server     *apiserver.Server
+	channels   *notify.Manager
+	inbox      inbox
 	client     *client.Client
 	files      map[string]*compose.Project // by their text
 	directory  string
@@ -55,9 +58,12 @@ func newFront(t *testing.T) *front {
 	tasks := func(ctx context.Context, node string, request task.Request, report task.Report) (task.Result, error) {
 		return f.tasks(ctx, node, request, report)
 	}
+	f.inbox.messages = map[string][]cluster.Notification{}
+	f.channels = &notify.Manager{Store: f, Vault: f.vault, Sender: &f.inbox}
 	f.server = apiserver.New(apiserver.Config{
 		Controller: f.controller,
 		Secrets:    f.vault,
+		Channels:   f.channels,
 		Users:      user.New(user.Config{Store: f, Vault: f.vault}),
 		Backups:    &backup.Manager{Store: f, Vault: f.vault, Tasks: tasks},
 		Members:    &members.Manager{Store: f, Unfit: members.ErrMemoryStore},

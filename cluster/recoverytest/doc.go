@@ -4,4 +4,6 @@
 // package leader in fake time. Only the nodes are simulated, and their data is a version number.
 // The oracle follows that data by itself, and never reads the controller's lineages. Start reading
 // at the invariants in oracle_test.go.
+//
+// notifications_test.go counts the messages that outages and deployments cause in the same world.
 package recoverytest

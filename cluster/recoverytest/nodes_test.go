@@ -27,13 +27,16 @@ const databaseImage, volumePath = "database:1", "/db"
 // fleet simulates the scheduler, the nodes and the agents of their CNCIs. Its first node only runs
 // CNCIs, and never fails.
 type fleet struct {
-	slowRestores bool // they outlast the pause after which a service restarts a failed instance
+	slowRestores bool          // they outlast the pause after which a service restarts a failed instance
+	failsProbes  bool          // of instances on dead nodes
+	startTime    time.Duration // how long a node takes to start an instance
 
 	oracle *oracle // whose lock also guards the fleet
 	frames chan func()
 
 	receive    func(ssntp.Frame) // of the leader
 	nodes      []*node
+	configured map[string]*payload.CNCI // what each agent was last told
 	repository backuptest.Storage
 }
 
@@ -66,7 +69,7 @@ type trashed struct {
 }
 
 func newFleet(ctx context.Context, o *oracle) *fleet {
-	f := &fleet{oracle: o, frames: make(chan func(), 1024)}
+	f := &fleet{oracle: o, frames: make(chan func(), 1024), configured: map[string]*payload.CNCI{}}
 	for k, role := range []cluster.NodeRole{cluster.Network, cluster.Compute, cluster.Compute, cluster.Compute} {
 		n := &node{
 			id: fmt.Sprintf("00000000-0000-4000-8000-%012d", k), name: fmt.Sprint("node-", k), state: cluster.NodeReady,
@@ -168,17 +171,25 @@ func (f *fleet) Send(_ context.Context, frame ssntp.Frame) error {
 		return payload.Handle(body, f.place)
 	case frame.Operand == ssntp.OpenStream, frame.Operand == ssntp.Explain:
 		return cluster.ErrUnavailable
-	case frame.Operand == ssntp.Configure && n == nil:
-		return payload.Handle(body, func(c payload.Configure) { f.tell(to, ssntp.ConcentratorState, agentReport(to, c.CNCI)) })
-	case n == nil:
+	case frame.Operand == ssntp.Configure && n == nil && !f.isOnDeadNode(to):
+		return payload.Handle(body, func(c payload.Configure) {
+			f.configured[to] = cmp.Or(c.CNCI, f.configured[to])
+			f.tell(to, ssntp.ConcentratorState, f.probed(agentReport(to, c.CNCI)))
+		})
+	case n == nil && frame.Operand != ssntp.Configure:
 		return nil
-	case n.dead: // the scheduler returns the frame
+	case n == nil || n.dead: // the scheduler returns the frame
 		header := binary.BigEndian.AppendUint16(nil, uint16(frame.Operand))
 		f.queue(schedulerID, ssntp.Undeliverable, slices.Concat(header, frame.Destination[:], make([]byte, 10), body))
 		return nil
 	}
 	switch frame.Operand {
 	case ssntp.Start:
+		if f.startTime > 0 {
+			return payload.Handle(body, func(s payload.Start) {
+				time.AfterFunc(f.startTime, func() { defer f.oracle.lock()(); f.start(n, s) })
+			})
+		}
 		return payload.Handle(body, func(s payload.Start) { f.start(n, s) })
 	case ssntp.Stop:
 		return payload.Handle(body, func(s payload.Stop) { f.stop(n, s) })
@@ -203,7 +214,7 @@ func (f *fleet) place(body payload.Place) {
 	for _, r := range body.Requests {
 		at := slices.IndexFunc(f.nodes, func(n *node) bool {
 			required := cmp.Or(r.Node, n.id) == n.id && cmp.Or(r.Beside, n.id) == n.id
-			return required && !n.dead && n.state == cluster.NodeReady && n.status.Roles[0] == r.Role && !slices.Contains(r.Avoid, n.id)
+			return required && !n.dead && n.state == cluster.NodeReady && slices.Contains(n.status.Roles, r.Role) && !slices.Contains(r.Avoid, n.id)
 		})
 		if at < 0 {
 			f.tell(schedulerID, ssntp.PlacementFailure, payload.PlacementFailure{Instance: r.Instance, Generation: r.Generation, Reason: "no node suits it"})
@@ -211,6 +222,20 @@ func (f *fleet) place(body payload.Place) {
 		}
 		f.tell(schedulerID, ssntp.Placed, payload.Placed{Decisions: []payload.Decision{{Instance: r.Instance, Generation: r.Generation, Node: f.nodes[at].id}}})
 	}
+}
+
+func (f *fleet) isOnDeadNode(instance string) bool {
+	return slices.ContainsFunc(f.nodes, func(n *node) bool { return n.dead && n.instances[instance] != nil })
+}
+
+// probed fails the probes in an agent's report that get no answer.
+func (f *fleet) probed(report payload.CNCIState) payload.CNCIState {
+	for k, probe := range report.Probes {
+		if f.failsProbes && f.isOnDeadNode(probe.Instance) {
+			report.Probes[k].Verdict = payload.Verdict{Status: cluster.HealthFailing, Reason: "no answer", Cause: cluster.CauseUnreachable}
+		}
+	}
+	return report
 }
 
 var passing = payload.Verdict{Status: cluster.HealthPassing}

@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/leader"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/notify"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user/usertest"
@@ -148,7 +149,8 @@ func (w *world) lead() {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var term errgroup.Group
 	term.Go(func() error { return r.Run(ctx, w.fleet) })
-	term.Go(func() error { return leader.Run(ctx, env, nil) })
+	notifications := notify.Loop{Manager: w.channels, Machines: w.server.Machines}
+	term.Go(func() error { return leader.Run(ctx, env, nil, notifications.Run) })
 	r.Connected(ctx, ssntp.Identity{}, false)
 	w.fleet.attach(func(f ssntp.Frame) {
 		w.controller.Receive(ctx, f)

@@ -25,6 +25,7 @@ func (s *Site) nounRoutes() {
 	s.externalIPRoutes()
 	s.securityGroupRoutes()
 	s.ingressRoutes()
+	s.channelRoutes()
 }
 
 // form registers a form of a tenant and its action at one address.

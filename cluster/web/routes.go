@@ -89,6 +89,7 @@ var groups = []group{
 	{"Access", "users", []section{
 		{"users", "Users", "list-users", anywhere},
 		{"api-keys", "API keys", "list-api-keys", anywhere},
+		{"channels", "Notifications", "list-channels", anywhere},
 		{"quotas", "Quotas", "get-quota", tenantOnly},
 		{"audit", "Audit log", "list-audit", anywhere},
 	}},

@@ -70,7 +70,7 @@ func TestSearch(t *testing.T) {
 	for _, s := range [][]string{
 		sample(t, blue, nouns.Instances), sample(t, blue, nouns.Services), sample(t, blue, nouns.Projects), sample(t, blue, nouns.Jobs),
 		sample(t, blue, nouns.Workloads), sample(t, blue, nouns.Volumes), sample(t, blue, nouns.Snapshots), sample(t, blue, nouns.Backups),
-		sample(t, blue, nouns.Repositories), sample(t, blue, nouns.Deletions), sample(t, blue, nouns.Secrets), sample(t, blue, nouns.Logins),
+		sample(t, blue, nouns.Repositories), sample(t, blue, nouns.Deletions), sample(t, blue, nouns.Secrets), sample(t, blue, nouns.Logins), sample(t, blue, nouns.Channels),
 		sample(t, blue, nouns.ExternalIPs), sample(t, blue, nouns.Users), sample(t, blue, nouns.APIKeys),
 	} {
 		finds(owner, inBlue, s[0], s[1])

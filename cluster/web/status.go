@@ -19,7 +19,7 @@ const maxStatusRows = 200
 // statusChanges are the types of changes that can alter the status.
 var statusChanges = []string{
 	api.ChangeInstance, api.ChangeCNCI, api.ChangeExternalIP, api.ChangeJob, api.ChangeVolume,
-	api.ChangeRepository, api.ChangeRestore, api.ChangeSnapshot, api.ChangeTenant, "service", "source", "route",
+	api.ChangeRepository, api.ChangeRestore, api.ChangeSnapshot, api.ChangeTenant, api.ChangeChannel, "service", "source", "route",
 }
 
 // statusData is the data of the template "concerns".
@@ -78,7 +78,7 @@ func (r *request) status(limit int) (statusData, error) {
 			Command:     r.command(strings.Fields(nouns.NextCommandOf(e, "", r.Tenant.ID == ""))...),
 		}
 		switch row.Address = pageOfResource(e.TenantName, e.Kind, e.Name, ""); e.Kind {
-		case "cluster", "controller", "node", "repository", "restore", "move": // their names are not enough
+		case "cluster", "controller", "node", "repository", "restore", "move", "channel": // their names are not enough
 			row.Address = row.NextAddress
 		}
 		if r.Tenant.ID == "" && e.Kind != "quota" {

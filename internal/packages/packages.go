@@ -86,6 +86,8 @@ func all() []Need {
 			names("tini", "tini-static", "docker"),
 		Need{Name: "nft", Why: "filters what tenants send", For: Cluster | Node}.names("nftables", "nftables", "nftables"),
 		Need{Name: "iptables", Why: "opens Docker's firewall rules for tenants", For: Cluster | Node}.names("iptables", "iptables-nft", "iptables-nft iptables"),
+		Need{Name: "wireguard-go", Why: "encrypts tunnels where the kernel has no WireGuard", For: Cluster | Node, Optional: true, has: wireGuard}.
+			names("wireguard-go", "-", "-"),
 		Need{Name: "restic", Why: "makes and restores backups", For: Cluster | Node, Optional: true}.names("restic", "restic", "restic"),
 		Need{Name: "CA certificates", Why: "verify S3 servers", For: Cluster | Node, Optional: true, has: files("/etc/ssl/certs/ca-*.crt", "/etc/pki/tls/certs/*")}.
 			names("ca-certificates", "ca-certificates", "ca-certificates"),
@@ -206,6 +208,13 @@ func files(patterns ...string) func() bool {
 
 // engine looks for dockerd, or for the socket of one that is packed in another way, such as a snap.
 func engine() bool { return Find("dockerd") != "" || files("/run/docker.sock")() }
+
+// wireGuard looks for the program, or for the kernel's module.
+func wireGuard() bool {
+	release, _ := os.ReadFile("/proc/sys/kernel/osrelease") // without it, no module is found
+	return Find("wireguard-go") != "" ||
+		files("/sys/module/wireguard", "/lib/modules/"+strings.TrimSpace(string(release))+"/kernel/drivers/net/wireguard/wireguard.ko*")()
+}
 
 // systemd is needed only where it is process 1.
 func systemd() bool { return !files("/run/systemd/system")() || Find("systemctl") != "" }

@@ -10,7 +10,7 @@ import (
 
 // subjects are the sections of the package map. Patterns are relative to the folder.
 var subjects = []struct{ title, folder, patterns string }{
-	{"Shared types and configuration", "cluster", ". config/… ipam metrics quota schedule volumename"},
+	{"Shared types and configuration", "cluster", ". config/… ipam metrics outbound quota schedule volumename"},
 	{"Clients", "cluster", "cli/… client/… compose/… deploy/… imageupload nouns"},
 	{"Web UI", "cluster", "web/…"},
 	{"API", "cluster", "access api apiserver/… filecopy stream"},
@@ -19,7 +19,7 @@ var subjects = []struct{ title, folder, patterns string }{
 	{"Controller: network and ingress", "cluster/controller", "acme balance route/… securitygroup"},
 	{"Controller: copies of data", "cluster/controller", "backup clusterbackup deletion restore snapshot subject"},
 	{"Controller: node maintenance and failure", "cluster/controller", "failover move/… recovery replacement"},
-	{"Controller: status and queries", "cluster/controller", "attention catalog explain history survey"},
+	{"Controller: status and queries", "cluster/controller", "attention catalog explain history notify/… survey"},
 	{"Controller: users", "cluster/controller", "audit user"},
 	{"Controller: replication and its store", "cluster/controller", "election members/… storeguard volatile"},
 	{"Store", "cluster", "backupfile blob/… store/…"},

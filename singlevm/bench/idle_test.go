@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/singlevm"
 )
 
 // idleTime is how long nothing happens.
@@ -52,6 +53,43 @@ func BenchmarkIdle(b *testing.B) {
 	took.report(b)
 }
 
+// BenchmarkIdleControllers measures what each of three controllers writes to disk, with its logs,
+// and its CPU time, with one running container and no requests. It reports the highest of the
+// three, and the mean of all rounds, because a median would hide rare writes. "machine" adds a
+// third of all other daemons.
+func BenchmarkIdleControllers(b *testing.B) {
+	m := newMachine(b)
+	m.run(m.program("singlevm"), "setup", "--nodes", "3", "--controllers", "3")
+	operator := m.operator()
+	_, err := operator.CreateWorkload(b.Context(), recipe)
+	require.NoError(b, err)
+	m.tenant(b.Context(), operator, recipe.Name)
+	time.Sleep(idleTime / 2) // for the last writes of the setup
+	before, begun := m.marked(singlevm.ClusterName), time.Now()
+	for b.Loop() {
+		time.Sleep(idleTime)
+	}
+	seconds := time.Since(begun).Seconds()
+	var controller, others struct{ megabytes, percent float64 }
+	for pid, now := range m.marked(singlevm.ClusterName) {
+		megabytes := float64(now.written-before[pid].written) / 1e6 * (24 * time.Hour).Seconds() / seconds
+		percent := 100 * (now.processor - before[pid].processor).Seconds() / seconds
+		b.Logf("%-12s %.2f %% of a core, %5.1f MB a day", now.name, percent, megabytes)
+		switch {
+		case now.name != "controller":
+			others.megabytes, others.percent = others.megabytes+megabytes/3, others.percent+percent/3
+		case now.written == 0:
+			b.Fatal("the kernel does not count the writes to this file system")
+		default:
+			controller.megabytes, controller.percent = max(controller.megabytes, megabytes), max(controller.percent, percent)
+		}
+	}
+	b.ReportMetric(controller.megabytes, "controller-MB/day")
+	b.ReportMetric(controller.megabytes+others.megabytes, "machine-MB/day")
+	b.ReportMetric(controller.percent, "controller-%-of-a-core")
+	b.ReportMetric(controller.percent+others.percent, "machine-%-of-a-core")
+}
+
 // idleProxy enables the ingress, and returns the anonymous memory of two daemons after idleTime.
 func (m *machine) idleProxy(c *client.Client) (proxyMiB, schedulerMiB float64) {
 	keeper, err := c.Instance(m.Context(), "keeper")
@@ -72,7 +110,7 @@ func (m *machine) idleProxy(c *client.Client) (proxyMiB, schedulerMiB float64) {
 func percent(u usage) float64       { return 100 * u.processor.Seconds() / idleTime.Seconds() }
 func mebibytes(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 func (u usage) plus(other usage) usage {
-	return usage{u.name, u.processor + other.processor, u.rss + other.rss, u.pss + other.pss, u.anonymous + other.anonymous}
+	return usage{u.name, u.processor + other.processor, u.rss + other.rss, u.pss + other.pss, u.anonymous + other.anonymous, u.written + other.written}
 }
 
 // usage is what a process has taken so far, and holds.
@@ -81,12 +119,16 @@ type usage struct {
 	processor time.Duration
 	rss, pss  int64 // bytes; pss counts a page shared by n processes as 1/n
 	anonymous int64 // bytes that no file backs: heaps and stacks
+	written   int64 // bytes that it has caused to be written to disk, in whole pages
 }
 
 // daemons are the processes of firstMachine, by id: all that carry its mark.
-func (m *machine) daemons() map[int]usage {
+func (m *machine) daemons() map[int]usage { return m.marked(install.DefaultName + firstMachine.Root) }
+
+// marked returns the processes that carry a cluster's mark, by id.
+func (m *machine) marked(cluster string) map[int]usage {
 	m.Helper()
-	mark := []byte(supervise.Mark + "=" + install.DefaultName + firstMachine.Root + "\x00")
+	mark := []byte(supervise.Mark + "=" + cluster + "\x00")
 	found := map[int]usage{}
 	all, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
@@ -110,7 +152,7 @@ func (m *machine) daemons() map[int]usage {
 	return found
 }
 
-// readUsage reads proc(5): stat, in ticks of 1/100 s, smaps_rollup, and cmdline for the name.
+// readUsage reads proc(5): stat, in ticks of 1/100 s, smaps_rollup, io, and cmdline for the name.
 func readUsage(directory string) (usage, error) {
 	stat, err := os.ReadFile(filepath.Join(directory, "stat"))
 	if err != nil {
@@ -141,6 +183,13 @@ func readUsage(directory string) (usage, error) {
 		if _, err := fmt.Sscanf(line, "Anonymous: %d kB", &kib); err == nil {
 			used.anonymous = kib << 10
 		}
+	}
+	counters, err := os.ReadFile(filepath.Join(directory, "io"))
+	if err != nil {
+		return usage{}, err
+	}
+	for line := range strings.Lines(string(counters)) {
+		_, _ = fmt.Sscanf(line, "write_bytes: %d", &used.written) // the other lines do not match
 	}
 	used.name, err = daemonName(directory)
 	return used, err

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -28,10 +29,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/backup/backuptest"
+	"github.com/ciaocloud/ciao/cluster/controller/notify"
+	"github.com/ciaocloud/ciao/cluster/controller/notify/send"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
+	"github.com/ciaocloud/ciao/cluster/outbound"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/cluster/store"
 	storebackup "github.com/ciaocloud/ciao/cluster/store/backup"
@@ -46,6 +50,9 @@ const (
 	Blue  = "11111111-1111-4111-8111-111111111111"
 	Green = "22222222-2222-4222-8222-222222222222"
 )
+
+// sender resolves no names, so that the channels of tests reach only the addresses that they give.
+var sender = send.Sender{Network: outbound.Network{Lookup: func(context.Context, string) ([]netip.Addr, error) { return nil, nil }}}
 
 const revokedFile = "revoked.pem"
 
@@ -178,6 +185,7 @@ func newAPI(t testing.TB, memory *memstore.Memory, kind kind, options ...Option)
 		Report:     func(context.Context) cluster.ControllerReport { return cluster.ControllerReport{Version: "test"} },
 		Secrets:    a.secrets,
 		Backups:    &backup.Manager{Store: db, Vault: a.secrets, Tasks: service.RunTask},
+		Channels:   &notify.Manager{Store: db, Vault: a.secrets, Sender: sender, Cluster: "test"},
 		Users:      a.Users,
 		Audit:      audit.New(db, nil),
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",

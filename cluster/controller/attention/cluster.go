@@ -22,11 +22,16 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 	switch {
 	case n.State == cluster.NodeMissing && n.Evacuated && n.Instances == 0:
 		return nil
+	case n.Revoked && !n.Lost():
+		return about(cluster.Error, cluster.CauseMissing, "the node is revoked, with "+instances(n.Instances), "",
+			"Evacuate it with --lost --restore, which loses all writes since the last backups, and then delete it")
 	case n.State == cluster.NodeMissing:
 		c := about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), n.Reason,
 			"Bring it back, or power it off and evacuate it with --lost --restore, which loses all writes since the last backups")
 		c.Since = n.Seen
 		return c
+	case len(n.Faults) > 0 && n.Faults[0].Cause != cluster.CauseSlowDisk:
+		return nodeFault(n, n.Faults[0])
 	case n.Impaired:
 		return about(cluster.Error, cluster.CauseImpaired, "the node is impaired", n.Reason, "Repair it; it then recovers by itself")
 	case len(n.Staying) > 0:
@@ -39,6 +44,11 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 		return about(cluster.Warning, cluster.CauseBlocked, summary, first.Name+": "+first.Reason, advice)
 	case n.Evacuated:
 		return nil
+	case len(n.Faults) > 0:
+		return nodeFault(n, n.Faults[0])
+	case n.Mesh.Problem != "" && n.Mesh.Encryption == "": // otherwise it is impaired, or delays the encryption
+		return about(cluster.Warning, cluster.CauseImpaired, "the node cannot set its public address or filter its ports", n.Mesh.Problem,
+			"Remove the cause; it then recovers by itself")
 	case n.Unreached != "":
 		return about(cluster.Warning, cluster.CauseStorage, "the node cannot reach its storage", n.Unreached, "Check its connection to Ceph")
 	case disk.AvailableMiB >= 0 && disk.AvailableMiB*10 < disk.TotalMiB:

@@ -22,6 +22,8 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 	unreached := slices.IndexFunc(all, func(other cluster.Controller) bool {
 		return other.MemberRuns() && slices.Contains(c.Report.Unreached, other.Member)
 	})
+	slowDisk := fmt.Sprintf("its disk is slow: a sync of the store takes %v", c.Report.SlowDisk)
+	const relieveDisk = "Reduce the load on that machine's disk, or check it for faults"
 	switch {
 	case c.Role == cluster.ControllerRemoved && c.Problem != "":
 		return about(cluster.Warning, cluster.CauseFailed, "the demoted controller cannot erase the CA's key",
@@ -38,15 +40,22 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 		return nil
 	case !c.Down.IsZero():
 		return about(cluster.Error, cluster.CauseControllerDown, "the controller does not answer", "", "Bring it back, or promote another node and demote it")
+	case c.Report.DiskProblem != "":
+		return about(cluster.Error, cluster.CauseStoreDisk, "the controller cannot write to its disk", c.Report.DiskProblem,
+			"Check that machine's kernel log, and repair the disk; the controller then recovers by itself")
+	case c.Report.SlowDisk > 0 && c.Report.Cause == cluster.CauseNoQuorum:
+		return about(cluster.Error, cluster.CauseStoreSlow, "the controller does not serve requests, because "+slowDisk, "", relieveDisk)
 	case c.Report.Cause == cluster.CauseStoreDisk:
 		return about(cluster.Error, c.Report.Cause, "the controller has stopped, because its disk is full", "", "Free some space; it then recovers by itself")
 	case c.Report.Cause == cluster.CauseOutdated:
 		return about(cluster.Warning, c.Report.Cause, "the controller is too old for the store", c.Report.Reason, "Upgrade it")
 	case c.Report.Cause != "":
 		return about(cluster.Error, c.Report.Cause, "the controller does not serve requests", c.Report.Reason, "Check its connections to the other controllers")
+	case c.Report.SlowDisk > 0:
+		return about(cluster.Warning, cluster.CauseStoreSlow, slowDisk, "", relieveDisk)
 	case unreached >= 0:
 		detail := "no connection to " + all[unreached].Addresses.Store
-		return about(cluster.Warning, cluster.CauseUnreachable, "the controller cannot reach another one", detail, "Check the route and the firewall")
+		return about(cluster.Warning, cluster.CauseUnreachable, "the controller cannot reach another one", detail, "Check the route, the firewall and the MTU")
 	case c.Report.NoScheduler && c.Task.Kind == "":
 		return about(cluster.Warning, cluster.CauseNoScheduler, "the controller cannot lead, because its scheduler does not answer", "", "Start its scheduler")
 	case c.Report.FileProblem != "":
@@ -87,4 +96,13 @@ func Quorum(all []cluster.Controller) *cluster.Concern {
 			"Promote another node, or demote one")
 	}
 	return nil
+}
+
+// CutOff is the concern about a missing node whose controller another one still reaches. witness is
+// the node of that one.
+func CutOff(n, leader, witness cluster.Node) *cluster.Concern {
+	summary := fmt.Sprintf("the node is missing, because the leader on %s cannot reach it; it still runs, and %s reaches it", leader.Hostname, witness.Hostname)
+	next := step("Check the network between the two machines; do not mark the node as lost", "show", "node", n.Hostname)
+	next.Ref = n.ID // host names need not be unique
+	return concern(cluster.Error, cluster.CauseMissing, summary, "", n.Seen, next)
 }

@@ -21,6 +21,9 @@ type RouteFinding struct {
 	Passing bool
 	// Mild says that the route waits although nothing is broken.
 	Mild bool
+	// With cluster.CauseRequests: the route's service, and whether most requests fail.
+	Service string
+	Grave   bool
 }
 
 // Route decides about a finding of a route. A lack of ready instances is the service's concern.
@@ -30,6 +33,13 @@ func Route(name string, f RouteFinding, now time.Time) *cluster.Concern {
 	}
 	next := step("Follow the remedy, then check it", "explain", "route", name)
 	switch {
+	case f.Cause == cluster.CauseRequests:
+		severity := cluster.Warning
+		if f.Grave {
+			severity = cluster.Error
+		}
+		next = cluster.NextStep{Advice: "See the latest requests, then read the service's log", Command: "ciao logs " + f.Service + " --requests", Kind: "service", Ref: f.Service, View: cluster.ViewLog}
+		return concern(severity, f.Cause, "its requests keep failing", f.Reason, f.Since, next)
 	case !f.Blocks:
 		return concern(cluster.Warning, f.Cause, "it has a problem", f.Reason, f.Since, next)
 	case f.Mild:

@@ -56,9 +56,11 @@ func Examine(i cluster.Instance) *Finding {
 	case i.State == cluster.Stopped && i.Cause == cluster.CauseLocalData:
 		return fail(cluster.CauseLost)
 	case i.State == cluster.Missing && wanted:
-		return fail(cluster.CauseMissing)
+		return fail(cmp.Or(i.Cause, cluster.CauseMissing))
 	case i.State == cluster.Missing:
-		return warn(cluster.CauseMissing)
+		return warn(cmp.Or(i.Cause, cluster.CauseMissing))
+	case i.Member.Sidelined && wanted:
+		return warn(cluster.CauseImpaired)
 	case repaired && i.Member.Restarting:
 		return warn(cluster.CauseUnready)
 	case ended && !wanted, Completed(i), i.Paused:
@@ -160,6 +162,11 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 		}
 	case cluster.CauseImpaired:
 		summary, next = "is impaired", explain("Remove the cause; it recovers by itself")
+		if i.Member.Sidelined {
+			summary, detail, next = "gets no connections", i.Unready(), explain(askOperator)
+		}
+	case cluster.CauseEngine:
+		summary, detail, next = "is on a node whose engine does not answer", "", explain(askOperator)
 	case cluster.CauseOutgrown:
 		summary, next = "was stopped", explain("Start it and delete files, or first declare the size that it needs")
 	case cluster.CausePull:

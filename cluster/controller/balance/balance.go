@@ -16,9 +16,10 @@ func MayServe(i cluster.Instance) bool {
 	return i.Service != "" && i.State == cluster.Missing && i.Desired == cluster.WantActive
 }
 
-// Member reports whether a service's instance is or may be running, and is not meant to stop.
+// Member reports whether a service's instance is or may be running, and is neither meant to stop
+// nor sidelined.
 func Member(i cluster.Instance) bool {
-	return (state.Runs(i) || MayServe(i)) && !i.Retired && !i.Departing
+	return (state.Runs(i) || MayServe(i)) && !i.Retired && !i.Departing && !i.Member.Sidelined
 }
 
 // WithoutReplaced removes the missing members of a service once the others make up its count,

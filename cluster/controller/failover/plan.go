@@ -17,11 +17,22 @@ import (
 // member is a CNCI with its node, which is zero if it has none.
 type member struct {
 	cluster.Instance
-	node cluster.Node
+	node   cluster.Node
+	faulty bool // a fault of its node affects it, and fails over
 }
 
-// dead reports whether both its node and its agent have left the scheduler.
-func (m *member) dead() bool { return !m.AgentLost.IsZero() && m.node.State == cluster.NodeMissing }
+// dead reports whether it is faulty, or both its node and its agent have left the scheduler.
+func (m *member) dead() bool {
+	return m.faulty || !m.AgentLost.IsZero() && m.node.State == cluster.NodeMissing
+}
+
+// condition describes the node of a dead CNCI.
+func (m *member) condition() string {
+	if m.node.State == cluster.NodeMissing {
+		return "is unreachable"
+	}
+	return "has a fault"
+}
 
 // leaving reports whether it will not stay where it was, so that waiting for it keeps no address.
 func (m *member) leaving() bool {
@@ -64,7 +75,7 @@ func plan(s situation) step {
 		return dismiss
 	case state.HasTakenOver(standIn.Instance) && first.leaving():
 		return promote
-	case !first.AgentLost.IsZero() || first.Desired == cluster.WantDeleted:
+	case !first.AgentLost.IsZero() || first.faulty || first.Desired == cluster.WantDeleted:
 		return rest
 	case !state.HasTakenOver(standIn.Instance):
 		return dismiss
@@ -93,5 +104,5 @@ func outage(s situation) string {
 	case coming != nil && coming.Reason != "":
 		remedy = fmt.Sprintf("its stand-in is %s: %s", coming.State, coming.Reason)
 	}
-	return fmt.Sprintf("its CNCI is on node %s, which is unreachable; %s", serving.Node, remedy)
+	return fmt.Sprintf("its CNCI is on node %s, which %s; %s", serving.Node, serving.condition(), remedy)
 }

@@ -25,7 +25,7 @@ func Run(ctx context.Context, env loop.Env) error {
 		var err error
 		for some := range slices.Chunk(due(env.Store.Latest()), subnetsPerTransaction) {
 			_, failure := env.Store.Update(ctx, func(tx store.Tx) error {
-				nodes := surveyNodes(tx)
+				nodes := surveyNodes(tx, env.Store.Latest())
 				for _, id := range some {
 					if err := advance(tx, nodes, id); err != nil {
 						return fmt.Errorf("fail over subnet %s: %w", id, err)
@@ -48,13 +48,20 @@ func due(r store.Reader) []string {
 	for cnci := range state.LostCNCIs(r) {
 		tenants[cnci.Subnet] = cnci.Tenant
 	}
+	for node := range state.FaultyNodes(r) {
+		for i := range state.Instances.By(r, state.ByNode, node.ID) {
+			if i.IsCNCI() && node.SetAside() {
+				tenants[i.Subnet] = i.Tenant
+			}
+		}
+	}
 	for subnet := range state.InFailover(r) {
 		tenants[subnet.ID] = subnet.Tenant
 	}
 	if len(tenants) == 0 {
 		return nil
 	}
-	nodes := surveyNodes(r)
+	nodes := surveyNodes(r, r)
 	return slices.DeleteFunc(fair.Interleave(tenants), func(id string) bool {
 		subnet, err := state.Subnets.Get(r, id)
 		if err != nil {
@@ -67,12 +74,13 @@ func due(r store.Reader) []string {
 
 // survey is what all subnets need to know of the nodes.
 type survey struct {
-	paused bool     // most nodes are missing
-	usable []string // nodes that take CNCIs
+	paused bool         // most nodes are missing
+	usable []string     // nodes that take CNCIs
+	view   store.Reader // for searches that would not fit a transaction
 }
 
-func surveyNodes(r store.Reader) survey {
-	s := survey{paused: state.MostNodesMissing(r)}
+func surveyNodes(r, view store.Reader) survey {
+	s := survey{paused: state.MostNodesMissing(r), view: view}
 	for n := range state.Nodes.All(r) {
 		if state.TakesCNCIs(n) {
 			s.usable = append(s.usable, n.ID)
@@ -82,7 +90,7 @@ func surveyNodes(r store.Reader) survey {
 }
 
 func observe(r store.Reader, nodes survey, subnet cluster.Subnet) situation {
-	s := situation{used: len(subnet.Allocated) > 0, first: memberOf(r, subnet.CNCI), standIn: memberOf(r, subnet.StandIn)}
+	s := situation{used: len(subnet.Allocated) > 0, first: memberOf(r, nodes, subnet.CNCI), standIn: memberOf(r, nodes, subnet.StandIn)}
 	taken := state.TakenNodes(r, cluster.Instance{Subnet: subnet.ID})
 	switch {
 	case !slices.ContainsFunc(nodes.usable, func(node string) bool { return !slices.Contains(taken, node) }):
@@ -93,7 +101,7 @@ func observe(r store.Reader, nodes survey, subnet cluster.Subnet) situation {
 	return s
 }
 
-func memberOf(r store.Reader, id string) *member {
+func memberOf(r store.Reader, nodes survey, id string) *member {
 	if id == "" {
 		return nil
 	}
@@ -105,6 +113,8 @@ func memberOf(r store.Reader, id string) *member {
 	if i.Node != "" {
 		m.node, _ = state.Nodes.Get(r, i.Node) // a node with instances cannot be deleted
 	}
+	fault, _ := state.FaultOf(nodes.view, m.node, i)
+	m.faulty = fault.FailsOver()
 	return m
 }
 
@@ -133,7 +143,7 @@ func createStandIn(tx store.Tx, subnet *cluster.Subnet, first *member) error {
 	standIn := state.NewCNCI(*subnet, time.Now().UTC())
 	standIn.Name = "cnci-" + standIn.ID[:8]
 	subnet.StandIn = standIn.ID
-	message := fmt.Sprintf("Subnet %s gets stand-in %s, because node %s with its CNCI is unreachable.", subnet.Prefix, standIn.Name, first.Node)
+	message := fmt.Sprintf("Subnet %s gets stand-in %s, because node %s with its CNCI %s.", subnet.Prefix, standIn.Name, first.Node, first.condition())
 	return errors.Join(
 		state.Instances.Create(tx, standIn),
 		state.PutEvent(tx, state.InstanceEvent(first.Instance, cluster.Warning, "StandInCreated", message)))
@@ -146,7 +156,7 @@ func dismissStandIn(tx store.Tx, subnet *cluster.Subnet, s situation) error {
 	case s.first.Desired == cluster.WantDeleted && !s.used:
 		why = "the subnet has no instances"
 	case s.standIn.dead():
-		severity, why = cluster.Warning, "node "+s.standIn.Node+" is unreachable"
+		severity, why = cluster.Warning, "node "+s.standIn.Node+" "+s.standIn.condition()
 	}
 	message := fmt.Sprintf("Stand-in %s of subnet %s is removed: %s.", s.standIn.Name, subnet.Prefix, why)
 	return errors.Join(

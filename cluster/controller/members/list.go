@@ -21,7 +21,7 @@ import (
 type Status = api.Controller
 
 // List returns all controllers in order of their names. Of those on an external etcd, only this
-// one, the leader and a candidate are known.
+// one and the leader are known.
 func (m *Manager) List(ctx context.Context) (list []Status, err error) {
 	err = m.Store.View(ctx, func(r store.Reader) error {
 		list = m.statuses(r)
@@ -115,25 +115,21 @@ func (m *Manager) unrecorded(r store.Reader) []Status {
 	if !external {
 		return list
 	}
-	for office := range state.Offices.All(r) {
-		if office.Holder == "" {
-			continue
-		}
-		// A controller without an address goes by its listener, which has no host.
-		at := slices.IndexFunc(list, func(s Status) bool {
-			return s.Address == office.Holder || s.Address == "" && hostOf(office.Holder) == ""
+	office, _ := state.Offices.Get(r, state.Leader) // without it nobody leads
+	switch {
+	case office.Holder == "":
+	// A controller without an address goes by its listener, which has no host.
+	case office.Holder == own.Addresses.API, own.Addresses.API == "" && hostOf(office.Holder) == "":
+		list[0].Leader = true
+	default:
+		list = append(list, Status{
+			Name:      cmp.Or(hostOf(office.Holder), office.Holder),
+			Role:      cluster.ControllerVoter,
+			Leader:    true,
+			Up:        true,
+			Address:   office.Holder,
+			Differing: []string{},
 		})
-		if at < 0 {
-			other := Status{
-				Name:      cmp.Or(hostOf(office.Holder), office.Holder),
-				Role:      cluster.ControllerVoter,
-				Up:        true,
-				Address:   office.Holder,
-				Differing: []string{},
-			}
-			at, list = len(list), append(list, other)
-		}
-		list[at].Leader = list[at].Leader || office.Key == state.Leader
 	}
 	return list
 }

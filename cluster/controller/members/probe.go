@@ -55,6 +55,7 @@ func bounded(r cluster.ControllerReport) cluster.ControllerReport {
 	}
 	r.Version, r.Cause, r.Reason = state.Clip(r.Version), cluster.Cause(state.Clip(string(r.Cause))), state.Clip(r.Reason)
 	r.Identities, r.Differing, r.FileProblem = texts(r.Identities), texts(r.Differing), state.Clip(r.FileProblem)
+	r.DiskProblem = state.Clip(r.DiskProblem)
 	r.Unreached = slices.Sorted(slices.Values(r.Unreached[:min(len(r.Unreached), maxListed)]))
 	return r
 }

@@ -103,6 +103,11 @@ func Stands(r store.Reader, node string, unreached []uint64) bool {
 	return len(all) == 0 || isVoter(e) && (stays(e) || !all.has(isVoter, stays, canLead, reached))
 }
 
+// AnyLeads reports whether one of the given members of the store has a controller that could lead.
+func AnyLeads(r store.Reader, ids []uint64) bool {
+	return len(ids) > 0 && load(r).has(isVoter, stays, canLead, func(e entry) bool { return slices.Contains(ids, e.Member) })
+}
+
 // LeaderNode returns the id of the leader's node. It is empty if there is no leader, or no node was
 // ever promoted.
 func LeaderNode(r store.Reader) string {

@@ -151,7 +151,7 @@ func (t *targets) unsuitable(n cluster.Node) string {
 		return "without the compute role"
 	case !slices.Contains(n.Features, cluster.FeatureMoves):
 		return "with too old a version of ciao"
-	case n.Impaired:
+	case n.Impaired, n.SetAside():
 		return "impaired"
 	case !addressOf(n, t.source).IsValid():
 		return "without a known address"
@@ -272,7 +272,8 @@ func (t *targets) rank(n cluster.Node) []float64 {
 const (
 	diskAmple   = iota // or not measured
 	diskFilling        // the node's tenants are being warned
-	diskShort          // after the move, the node would be short of space, and might stop instances
+	diskSlow
+	diskShort // after the move, the node would be short of space, and might stop instances
 )
 
 // diskPressure rates a target by its latest sample.
@@ -291,6 +292,9 @@ func (t *targets) diskPressure(node string) float64 {
 	}
 	if total := target.Disk.TotalMiB; total > 0 && free < min(total/6, 4<<10) { // as in launcher/space
 		return diskShort
+	}
+	if n, _ := state.Nodes.Get(t.r, node); slices.ContainsFunc(n.Faults, func(f cluster.Fault) bool { return f.Cause == cluster.CauseSlowDisk }) {
+		return diskSlow
 	}
 	for _, uses := range []map[string]cluster.DataUse{target.Space.Volumes, target.Space.Instances} {
 		for _, use := range uses {

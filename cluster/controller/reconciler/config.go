@@ -26,6 +26,8 @@ type RevocationList interface {
 	List() []byte
 	// Check returns an error if a certificate is on it.
 	Check(*x509.Certificate) error
+	// HasID reports whether all certificates of a node are on it.
+	HasID(ssntp.ID) bool
 }
 
 // Config is what a reconciler is made of. Store is required.

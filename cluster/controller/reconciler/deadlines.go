@@ -24,6 +24,8 @@ const (
 	ofMaintenance // of a node
 	ofIntake
 	ofControllers
+	ofFaults
+	ofMesh
 )
 
 // deadlines knows which subject is due next. A subject has one deadline: the latest that was set.

@@ -40,6 +40,7 @@ type decision struct {
 	action action
 	state  cluster.State // of mark
 	reason string        // of mark
+	cause  cluster.Cause // of mark
 	wake   time.Time     // of rest: when to decide again; zero: when something changes
 }
 
@@ -94,6 +95,7 @@ type surroundings struct {
 	behind      time.Duration // messages of this last time may not be handled yet
 	lost        time.Time     // when its node was lost; zero: it is connected
 	unreachable bool          // its node is not connected, so commands would be lost
+	engineDown  bool          // its node does not know its state
 	asked       time.Time     // when its node was last asked for its inventory
 	asks        int           // questions in a row without an answer
 	leaving     bool          // its node is being evacuated and takes nothing new
@@ -117,6 +119,12 @@ func decide(i cluster.Instance, m memory, s surroundings, t Timing, now time.Tim
 	d := decider{i, m, s, t, now}
 	if s.succeeded && i.State == cluster.Pending && i.Node == "" {
 		return decision{} // its node was lost, and its replacement is about to take over
+	}
+	if s.engineDown && i.State == cluster.Missing {
+		return decision{}
+	}
+	if s.engineDown && !state.Ended(i.State) && i.State.May(cluster.Missing) {
+		return decision{action: mark, state: cluster.Missing, cause: cluster.CauseEngine, reason: fmt.Sprintf("the engine of node %s does not answer", i.Node)}
 	}
 	if i.Arriving != "" && i.State != cluster.Missing {
 		return d.arriving()

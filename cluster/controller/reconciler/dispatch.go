@@ -40,6 +40,7 @@ func (r *Reconciler) decideInstances(view store.Reader, now time.Time) {
 		if d.action == place {
 			request := state.PlacementRequest(view, i, s.company.Company)
 			request.Avoid = slices.Clone(m.avoid)
+			r.avoidFaults(&request)
 			if i.IsCNCI() {
 				request.Avoid = append(request.Avoid, state.TakenNodes(view, i)...)
 				if m.refusal == "" { // later attempts take any node
@@ -97,7 +98,7 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 	s := surroundings{linked: r.linked, behind: r.behind, settling: r.placeable(), drained: r.drainedAt(i)}
 	s.lost, s.unreachable = r.silence(i.Node)
 	if known := r.nodes[i.Node]; known != nil {
-		s.asked, s.asks = known.asked, known.asks
+		s.asked, s.asks, s.engineDown = known.asked, known.asks, known.engineDown(i.Kind)
 	}
 	if next, ok := state.Successor(view, i); ok {
 		s.succeeded = next.State == cluster.Active
@@ -129,7 +130,7 @@ func (r *Reconciler) perform(view store.Reader, i cluster.Instance, m *memory, d
 			}
 			r.editUnchanged(i, func(i *cluster.Instance) {
 				state.Enter(i, d.state, d.reason, now.UTC())
-				i.Summary = summary
+				i.Summary, i.Cause = summary, d.cause
 			})
 		}
 	case revive:

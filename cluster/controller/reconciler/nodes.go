@@ -19,7 +19,8 @@ var noTime time.Time
 
 // node is what the reconciler remembers of a node beside its row.
 type node struct {
-	heard bool // it is known to be connected
+	heard     bool      // it is known to be connected
+	connected time.Time // since when it is heard
 	// when it was lost; zero: it is connected, or nothing is known
 	lost    time.Time
 	missing bool // the grace time has passed
@@ -31,10 +32,13 @@ type node struct {
 	told     map[string]uint64 // by subnet, the version of its paths that it was last sent
 	underlay []netip.Addr
 	strays   map[string]bool // stray volumes that had an event
+	mesh     meshNews
 
 	features  []cluster.Feature // from its row
 	evacuated bool              // from its row: an operator wants it empty
 	state     cluster.NodeState // from its row
+	faults    []cluster.Fault   // from its row
+	echoes    bool              // from its row: its version answers tests of tunnels
 }
 
 // leaving reports whether instances must leave the node. That begins when the node takes nothing
@@ -75,7 +79,7 @@ func (r *Reconciler) hear(node string) {
 	if known.heard && known.lost.IsZero() {
 		return
 	}
-	known.heard, known.lost, known.missing = true, noTime, false
+	known.heard, known.connected, known.lost, known.missing = true, time.Now(), noTime, false
 	r.deadlines.set(subject{ofNode, node}, noTime)
 	r.wakeNode(node, true)
 	r.doubt(node)
@@ -113,6 +117,7 @@ func (r *Reconciler) answers(node string, reports map[string]payload.InstanceRep
 func (r *Reconciler) lose(node string, now time.Time) {
 	known := r.node(node)
 	known.heard, known.asked, known.asks = false, noTime, 0
+	r.noteFaults(node, nil)
 	if !known.lost.IsZero() {
 		return
 	}
@@ -167,6 +172,7 @@ func (r *Reconciler) observeNode(n cluster.Node) {
 	before := known.leaving()
 	known.evacuated, known.state = n.Evacuated, n.State
 	r.tendNode(n.ID)
+	r.observeFaults(n)
 	if known.leaving() != before || !slices.Equal(known.features, n.Features) {
 		known.features = n.Features
 		r.directory.doubt(n.ID)
@@ -222,6 +228,10 @@ func (r *Reconciler) editNode(id string, change func(*cluster.Node) (cluster.Eve
 
 // nodeArrived records that a node is connected. Without a state, only its roles are known.
 func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status payload.NodeStatus) {
+	if said != "" { // the scheduler's notice may arrive after the node's own report
+		r.noteFaults(id, status.Faults)
+		r.noteMesh(id, status)
+	}
 	r.editNode(id, func(n *cluster.Node) (event cluster.Event, ok bool) {
 		before := *n
 		if n.State == cluster.NodeMissing {
@@ -236,6 +246,8 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 			n.Labels, n.Features = cluster.BoundedLabels(status.Labels), status.Features
 			n.Reason, n.Impaired = state.Clip(status.Reason), status.Impaired
 			n.Storages, n.Unreached = status.Storages, state.Clip(status.Unreached)
+			n.Mesh = status.Mesh
+			n.Mesh.Key, n.Mesh.Problem = state.Clip(n.Mesh.Key), state.Clip(n.Mesh.Problem)
 			if known := len(status.Addresses); known > 0 {
 				n.Addresses = status.Addresses[:min(known, maxAddresses)]
 			}
@@ -260,7 +272,7 @@ func arrivalEvent(before, n cluster.Node) cluster.Event {
 
 func sameNode(a, b cluster.Node) bool {
 	return a.State == b.State && a.Reason == b.Reason && a.Impaired == b.Impaired && slices.Equal(a.Features, b.Features) && slices.Equal(a.Addresses, b.Addresses) &&
-		a.Unreached == b.Unreached && slices.Equal(a.Storages, b.Storages) && a.Hostname == b.Hostname && a.Version == b.Version && a.Capacity == b.Capacity &&
+		a.Mesh == b.Mesh && a.Unreached == b.Unreached && slices.Equal(a.Storages, b.Storages) && a.Hostname == b.Hostname && a.Version == b.Version && a.Capacity == b.Capacity &&
 		slices.Equal(a.Roles, b.Roles) && slices.Equal(a.Kinds, b.Kinds) && slices.Equal(a.Underlay, b.Underlay) && maps.Equal(a.Labels, b.Labels)
 }
 

@@ -46,6 +46,8 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 	for row := range state.Nodes.Changes(batch) {
 		if row.Deleted {
 			delete(r.nodes, row.Key)
+			delete(r.setAside, row.Key)
+			delete(r.reportedFaults, row.Key)
 			r.deadlines.set(subject{ofNode, row.Key}, noTime)
 			r.deadlines.set(subject{ofStrays, row.Key}, noTime)
 			r.deadlines.set(subject{ofMaintenance, row.Key}, noTime)
@@ -75,6 +77,7 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 			r.tendTenant(row.Key) // its networks are removed without waiting for the idle time
 		}
 	}
+	r.observeMesh(batch)
 	r.observeVolumes(batch)
 	for row := range state.ExternalIPs.Changes(batch) {
 		r.observeExternalIP(row.Old, row.New, row.Deleted)
@@ -127,6 +130,7 @@ func (r *Reconciler) resync(view store.Reader) {
 	}
 	r.observePools(view)
 	r.observeMachines(view)
+	r.reviewMesh()
 	r.directory.observe(view, r.address, r.nodes)
 	if r.restored && !state.Restored(view) {
 		r.settled()

@@ -34,6 +34,7 @@ func (r *Reconciler) linkUp(resumed bool) {
 	if !resumed {
 		r.since = time.Now()
 		r.forgetAbsences()
+		clear(r.reportedFaults)
 		for _, known := range r.nodes {
 			known.heard, known.lost, known.missing, known.asked, known.asks = false, noTime, false, noTime, 0
 		}
@@ -166,7 +167,7 @@ func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 		return
 	}
 	m.last = command{}
-	reason := cmp.Or(body.Reason, "no node has room for it")
+	reason := cmp.Or(state.WhyDataIsAway(r.store.Latest(), body.Instance), body.Reason, "no node has room for it")
 	m.summary = state.Clip(reason)
 	if len(m.avoid) > 0 {
 		reason += "; the last node said: " + m.refusal
@@ -187,6 +188,9 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 			return nil, err
 		}
 		before, err := state.Instances.Get(tx, report.Instance)
+		if before.Node == node && report.State != cluster.Gone && r.node(node).engineDown(before.Kind) {
+			return nil, nil // it is the last state that the launcher has seen
+		}
 		if before.Node != node && inTransit(tx, report.Instance, node) {
 			return nil, nil
 		}

@@ -55,16 +55,19 @@ type Reconciler struct {
 	ingress     []netip.Addr      // addresses at which instances reach the ingress
 	cncis       map[string]string // instance id of a CNCI → subnet
 	// the newest version of paths; it starts at random, so that no other controller uses the same
-	version       uint64
-	revoked       []byte          // the list of revoked certificates that all were told
-	doubted       map[string]bool // nodes that may have missed paths
-	intake        intake
-	directory     directory
-	agenda        agenda
-	awaiting      map[string]groupName // instances that wait for others of their group
-	ordered       map[string]time.Time // when each volume's node was last sent an order
-	restoredNotes                      // what matters only after a restore
-	deadlines     *deadlines
+	version        uint64
+	revoked        []byte                     // the list of revoked certificates that all were told
+	doubted        map[string]bool            // nodes that may have missed paths
+	reportedFaults map[string][]reportedFault // by connected node
+	setAside       map[string]bool            // nodes that get no new instances
+	meshVersion    uint64                     // that nodes should have
+	intake         intake
+	directory      directory
+	agenda         agenda
+	awaiting       map[string]groupName // instances that wait for others of their group
+	ordered        map[string]time.Time // when each volume's node was last sent an order
+	restoredNotes                       // what matters only after a restore
+	deadlines      *deadlines
 	// how long the oldest message has waited: it may be an answer that seems overdue
 	behind time.Duration
 	edits  []edit         // to be committed next
@@ -87,7 +90,7 @@ func New(config Config) (*Reconciler, error) {
 		memories: map[string]*memory{}, nodes: map[string]*node{}, networks: map[string]*network{}, cncis: map[string]string{},
 		version: rand.Uint64() >> 1, doubted: map[string]bool{}, intake: newIntake(), agenda: agenda{staying: map[string]bool{}},
 		awaiting: map[string]groupName{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(),
-		deadlines: newDeadlines(), asked: map[order]bool{},
+		deadlines: newDeadlines(), asked: map[order]bool{}, reportedFaults: map[string][]reportedFault{}, setAside: map[string]bool{},
 	}, nil
 }
 
@@ -140,6 +143,7 @@ func watched() []string {
 		state.Ingress.Name(), state.Instances.Name(), state.Batches.Name(), state.Subnets.Name(), state.Nodes.Name(),
 		state.Tenants.Name(), state.Restorations.Name(), state.Restores.Name(), state.Pools.Name(), state.ExternalIPs.Name(),
 		state.Volumes.Name(), state.Services.Name(), state.SecurityGroups.Name(), state.Controllers.Name(), state.Moves.Name(),
+		state.Encryptions.Name(),
 	}
 }
 
@@ -275,6 +279,10 @@ func (r *Reconciler) expire(s subject, now time.Time) {
 	case ofCluster:
 		r.refresh()
 		r.deadlines.set(s, now.Add(r.timing.Refresh))
+	case ofFaults:
+		r.judgeFaults(now)
+	case ofMesh:
+		r.tendMesh(now)
 	case ofControllers:
 		r.directory.expire()
 	case ofRevocations:

@@ -70,6 +70,9 @@ func (o *Observer) Explain(ctx context.Context, resolver Resolver, scope, url st
 	if r.Redirect == "" {
 		e.Steps = append(e.Steps, o.explainInstances(r))
 	}
+	if f := o.checkRequests(r); f.Reason != "" {
+		e.Steps = append(e.Steps, Step{Name: "requests", Detail: "they keep failing: " + f.Reason, Cause: f.Cause})
+	}
 	return e, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -66,7 +67,7 @@ func waits(cause cluster.Cause, format string, arguments ...any) finding {
 // Status returns the state of a route.
 func (o *Observer) Status(r Resolved) Status {
 	certificate, issued := o.checkCertificate(r)
-	status := summarize(r, o.now, o.checkNodes(r), checkRefusal(r), o.checkDomain(r), certificate, o.checkProtections(r), o.checkInstances(r))
+	status := summarize(r, o.now, o.checkNodes(r), checkRefusal(r), o.checkDomain(r), certificate, o.checkProtections(r), o.checkInstances(r), o.checkRequests(r))
 	if status.Issued = issued; r.Refusal == "" && r.Redirect == "" {
 		status.Ready = o.readyOf(r.Service)
 	}
@@ -297,6 +298,31 @@ func (o *Observer) checkInstances(r Resolved) finding {
 	default:
 		return waits(cluster.CauseUnready, "service %s has no ready instance; see `ciao explain service %[1]s`", s.Name)
 	}
+}
+
+// checkRequests reports what the proxies observe.
+func (o *Observer) checkRequests(r Resolved) finding {
+	var first cluster.FailingRequests
+	var nodes []string
+	most := false
+	for _, n := range o.Nodes {
+		if f, fails := n.Failing[r.Host+r.Path]; fails && n.Connected {
+			first, nodes, most = cmp.Or(first, f), append(nodes, n.Hostname), most || f.Most
+		}
+	}
+	if len(nodes) == 0 || r.Redirect != "" {
+		return finding{}
+	}
+	reason := fmt.Sprintf("service %s answers with status %d", r.Service.Name, first.Status)
+	if first.Status < http.StatusInternalServerError {
+		reason = first.Problem
+	} else if first.Problem != "" {
+		reason = fmt.Sprintf("the ingress answers with status %d: %s", first.Status, first.Problem)
+	}
+	if len(nodes) < len(o.Nodes) {
+		reason += fmt.Sprintf(" (seen at %d of %d ingress nodes, such as %s)", len(nodes), len(o.Nodes), nodes[0])
+	}
+	return finding{Cause: cluster.CauseRequests, Reason: reason, Since: first.Since, Service: r.Service.Name, Grave: most}
 }
 
 // answerTime is how long a port may stay silent before that is a problem.

@@ -107,6 +107,12 @@ func TestStatus(t *testing.T) {
 			f.report(cluster.IngressNode{Node: "a", Connected: true, Subnets: map[string]string{"green": "full"}})
 		}, "serving  -", ""},
 
+		"some requests fail": {func(f *fixture) {
+			f.report(cluster.IngressNode{Node: "b", Connected: true, Failing: map[string]cluster.FailingRequests{shopHost: {Status: 500}}})
+		}, "serving requests warning", "service web answers with status 500 (seen at 1 of 2"},
+		"most requests fail": {func(f *fixture) {
+			f.report(cluster.IngressNode{Node: "b", Connected: true, Failing: map[string]cluster.FailingRequests{shopHost: {Status: 503, Problem: "closed", Most: true}}})
+		}, "serving requests error", "the ingress answers with status 503: closed"},
 		"a port that is starting": {func(f *fixture) { f.silence(time.Second) }, "waiting  -", "port 8080 has not answered"},
 		"a silent port":           {func(f *fixture) { f.silence(time.Minute) }, "waiting no-answer error", "listen on 0.0.0.0:8080"},
 		"no secret with users":    {func(f *fixture) { f.edit(func(r *cluster.Route) { r.Password = "users" }) }, "waiting protection error", "ciao create secret users"},

@@ -75,7 +75,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 		m := &s.members[k]
 		m.restored = restored && m.Created.Before(restoration.Time)
 		node := locate(r, m)
-		m.unjudged = m.away || node.Impaired || cnciAway
+		m.unjudged = m.unjudged || m.away || node.Impaired || cnciAway
 		_, m.moving = state.MoveOf(tx, m.ID)
 		m.movable = node.WithData
 		_, m.restoring = state.RestoreOf(r, m.Instance)
@@ -133,12 +133,18 @@ func locatedRoster(r store.Reader, s cluster.Service) *roster {
 	return newRoster(s, members)
 }
 
-// locate returns a member's node, which is zero if it has none, and notes whether that is away.
+// locate returns a member's node, which is zero if it has none, and notes how that affects the
+// member.
 func locate(r store.Reader, m *member) (node cluster.Node) {
 	if m.Node != "" {
 		node, _ = state.Nodes.Get(r, m.Node)
 	}
 	m.away = node.State == cluster.NodeMissing
+	if fault, _ := state.FaultOf(r, node, m.Instance); fault.FailsOver() {
+		// One that was placed there afterwards had no choice, and neither would its successor.
+		m.unjudged = true
+		m.stranded = m.Created.Before(fault.Failover) && (m.leaving() || !m.exitedForGood() && !state.IsPinned(r, m.Instance))
+	}
 	return node
 }
 

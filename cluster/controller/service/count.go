@@ -35,7 +35,7 @@ func (p *planner) shrink() {
 		case p.vacant(number):
 		case m.stopped(), m.excused(), extra && extras <= surge, m.onTrial() && m.Member.Served && !m.outdated() && p.service.Rollout.Active():
 			continue
-		case p.undecided(m), m.good() && !p.spares(m, p.running()), !p.edit(m):
+		case p.undecided(m), p.returning(m), m.good() && !p.spares(m, p.running()), !p.edit(m):
 			return
 		case p.keeps(m):
 			m.Member.Kept, m.Member.Restarting, m.Desired = true, false, cluster.WantStopped
@@ -48,6 +48,13 @@ func (p *planner) shrink() {
 			extras--
 		}
 	}
+}
+
+// returning reports whether an instance that has served is starting again, as after the reboot of
+// its node. Giving it up now would leave the service on fewer nodes.
+func (p *planner) returning(m *member) bool {
+	starting := m.State == cluster.Scheduled || m.State == cluster.Starting && m.Cause == ""
+	return starting && m.Member.Served && !m.onTrial() && !m.outdated() && m.cause() == "" && !p.overdue(m.Changed)
 }
 
 // extras returns the instances that the service has created beyond its count and still relies on. A

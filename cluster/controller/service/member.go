@@ -11,7 +11,8 @@ import (
 // member is an instance of a service, with what its surroundings say about it.
 type member struct {
 	cluster.Instance
-	away       bool // its node is not connected
+	away       bool // its node is not connected, or it is lost because it is stranded
+	stranded   bool // a fault of its node affects it, and another node could take its place
 	unjudged   bool // its node is away or impaired, or its CNCI is away, so failed checks prove nothing
 	evacuating bool // it can and must leave its node
 	moving     bool // a move may stop it at any time
@@ -76,7 +77,7 @@ func (m *member) protected() bool {
 // lostTo reports whether a service creates another instance in its place. By default it does not do
 // that for an instance with data, because an empty copy would answer in its name.
 func (m *member) lostTo(s *cluster.Service) bool {
-	gone := m.State == cluster.Missing && !m.stopped() || m.leaving() && m.away
+	gone := (m.State == cluster.Missing || m.stranded) && !m.stopped() || m.leaving() && m.away
 	return gone && s.Lost() == cluster.ReplaceLost && (s.Spec.OnLost != "" || !m.protected())
 }
 
@@ -113,6 +114,8 @@ func (m *member) worth() int {
 // trouble says why it is not ready. It may quote the instance's program.
 func (m *member) trouble() string {
 	switch {
+	case m.leaving() && m.stranded:
+		return "is deleted once an operator has repaired its node"
 	case m.leaving() && m.away:
 		return "may still run on a node that is not connected; if that node is gone for good, an operator can run `ciao evacuate --lost --restore`"
 	case m.leaving():

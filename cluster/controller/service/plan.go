@@ -75,6 +75,7 @@ func (p *planner) maintain() {
 		return
 	}
 	p.dismiss()
+	p.sideline()
 	p.note()
 	p.repair()
 	p.shrink()
@@ -173,6 +174,17 @@ func (p *planner) retire(m *member) {
 	if state.Ended(m.State) {
 		m.Purge = m.Purge || p.service.Purge
 		state.WantDeleted(&m.Instance, p.s.now)
+	}
+}
+
+// sideline withholds connections from stranded instances for as long as others are ready. They keep
+// running, so that they can return like the instances of a node that was cut off.
+func (p *planner) sideline() {
+	served := slices.ContainsFunc(p.staying(), (*member).good)
+	for _, m := range p.members {
+		if wanted := served && m.stranded && m.away && state.Runs(m.Instance); m.Member.Sidelined != wanted && p.edit(m) {
+			m.Member.Sidelined = wanted
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ func newRoster(service cluster.Service, members []member) *roster {
 			m.needs = replace
 		}
 		m.awaited = r.awaitedPort(m)
+		m.away = m.away || m.stranded && m.lostTo(&r.service)
 		r.members, r.byNumber[m.Number] = append(r.members, m), m
 	}
 	slices.SortFunc(r.members, func(a, b *member) int { return a.Number - b.Number })

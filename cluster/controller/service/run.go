@@ -144,11 +144,13 @@ func (a *agenda) followNodes(r store.Reader, commit store.Commit) {
 
 // aspect is what plans read of a node.
 type aspect struct {
+	failover                                                     time.Time // of its worst fault
+	faults                                                       int
 	missing, impaired, evacuated, leaving, discardData, withData bool
 	notLive                                                      int
 	capacity                                                     cluster.Resources
 }
 
 func aspectOf(n cluster.Node) aspect {
-	return aspect{n.State == cluster.NodeMissing, n.Impaired, n.Evacuated, state.Leaving(n), n.DiscardData, n.WithData, len(n.NotLive), n.Capacity}
+	return aspect{cmp.Or(n.Faults...).Failover, len(n.Faults), n.State == cluster.NodeMissing, n.Impaired, n.Evacuated, state.Leaving(n), n.DiscardData, n.WithData, len(n.NotLive), n.Capacity}
 }

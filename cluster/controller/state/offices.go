@@ -1,9 +1,11 @@
 package state
 
+import "github.com/ciaocloud/ciao/cluster/store"
+
 // Keys of the table Offices.
 const (
 	Leader    = "controller" // the controller that leads
-	Candidate = "candidate"  // one that takes over unless the leader removes this row
+	Candidate = "candidate"  // only earlier releases write this row; the next leader removes it
 )
 
 // Office is a part that one controller at a time plays.
@@ -14,6 +16,8 @@ type Office struct {
 	Ticket string `json:"ticket"`
 	// Term counts the leaders.
 	Term uint64 `json:"term,omitempty"`
+	// Lease is renewed by the holder while it leads. It is zero in rows of earlier releases.
+	Lease store.Lease `json:"lease,omitempty"`
 }
 
 // Offices has rows only where controllers can share the store.

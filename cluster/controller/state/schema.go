@@ -73,7 +73,7 @@ var (
 
 	Nodes = table("nodes", func(n cluster.Node) string { return n.ID },
 		store.Index[cluster.Node]{Name: ByName, Keys: func(n cluster.Node) []string { return known(ShortHost(n.Hostname)) }},
-		evacuated, readyForCNCIs, byPresence)
+		evacuated, readyForCNCIs, faulty, byPresence)
 
 	Pools = table("pools", func(p cluster.Pool) string { return p.ID })
 
@@ -122,6 +122,11 @@ var migrations = []store.Migration{
 	{Number: 16, Name: "lineages", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds earlier sources, and options of routes. An older controller would drop a password.
 	{Number: 17, Name: "sites", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the table of channels.
+	{Number: 18, Name: "channels", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the table encryption, and the keys of nodes. An older controller would send them no
+	// peers.
+	{Number: 19, Name: "mesh", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

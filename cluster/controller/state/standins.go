@@ -71,7 +71,7 @@ func PromoteStandIn(tx store.Tx, subnet *cluster.Subnet) error {
 
 // TakesCNCIs reports whether a node may get a new CNCI, now or when it has room.
 func TakesCNCIs(n cluster.Node) bool {
-	return slices.Contains(n.Roles, cluster.Network) && n.State != cluster.NodeMissing && !n.Evacuated
+	return slices.Contains(n.Roles, cluster.Network) && n.State != cluster.NodeMissing && !n.Evacuated && !n.SetAside()
 }
 
 // TakenNodes are the nodes that have another CNCI of the same subnet. Two must never share a node,

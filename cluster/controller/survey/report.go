@@ -27,14 +27,15 @@ type Report struct {
 type Entry struct {
 	Kind, ID, Name, Tenant, Project string
 
-	Similar int // further resources that it stands for
+	Similar int      // further resources that it stands for
+	Members []string // with Similar: the ids of all its resources
 	*cluster.Concern
 }
 
 // kinds orders entries of one severity: likely causes come before their effects.
 var kinds = []string{
-	"cluster", "controller", "node", "ingress", "subnet", "restore", "service", "route",
-	"project", "instance", "job", "external-ip", "volume", "deletion", "repository", "snapshot", "move", "quota",
+	"cluster", "node", "controller", "ingress", "subnet", "restore", "service", "route",
+	"project", "instance", "job", "external-ip", "volume", "deletion", "repository", "snapshot", "move", "quota", "channel",
 }
 
 // Machines is what only the running controller knows. A tenant's report uses only Space.
@@ -56,22 +57,27 @@ type likeness struct {
 type reporter struct {
 	Survey
 	Report
-	scope  string
-	owners map[string]*group // by id of a service or job
-	onNode map[string]int
-	folded map[likeness]int // index in Entries
+	scope   string
+	owners  map[string]*group // by id of a service or job
+	onNode  map[string]int
+	failing map[string]bool  // nodes on which an instance has an error
+	folded  map[likeness]int // index in Entries
 }
 
 // Report surveys a tenant, or the whole cluster for state.Operator.
 func (s Survey) Report(scope string, machines Machines) Report {
-	r := reporter{Survey: s, scope: scope, owners: map[string]*group{}, onNode: map[string]int{}, folded: map[likeness]int{}}
+	r := reporter{Survey: s, scope: scope, owners: map[string]*group{}, onNode: map[string]int{}, failing: map[string]bool{}, folded: map[likeness]int{}}
 	r.Troubled = map[cluster.State]int{}
 	r.addInstances()
 	r.addOwners()
+	if scope != state.Operator {
+		r.addFaults() // a subnet's broken tunnel comes before the stand-in that it causes
+	}
 	r.addNetworks()
 	r.addRoutes()
 	r.addData()
 	r.addQuotas()
+	r.addChannels()
 	if machines.Space != nil {
 		r.addSpace(machines.Space)
 	}
@@ -101,11 +107,15 @@ func (r *reporter) fold(e Entry) {
 		return
 	}
 	key := likeness{kind: e.Kind, tenant: e.Tenant, cause: e.Cause, severity: e.Severity, origin: e.Next.Advice}
+	if e.Cause == cluster.CauseRequests { // each service has its own reason and log
+		key.origin = e.Next.Ref
+	}
 	if at, found := r.folded[key]; found {
-		r.Entries[at].Similar++
+		first := &r.Entries[at]
+		first.Similar, first.Members = first.Similar+1, append(first.Members, e.ID)
 		return
 	}
-	r.folded[key] = len(r.Entries)
+	r.folded[key], e.Members = len(r.Entries), []string{e.ID}
 	r.add(e)
 }
 
@@ -124,6 +134,7 @@ func (r *reporter) addInstances() {
 		f := examine(i)
 		if f != nil {
 			r.Troubled[i.State]++
+			r.failing[i.Node] = r.failing[i.Node] || f.Severity == cluster.Error
 		}
 		if r.scope == state.Operator {
 			r.onNode[i.Node]++
@@ -140,7 +151,7 @@ func (r *reporter) addInstances() {
 	}
 	for _, g := range alike {
 		i := g.worst.Row(r.Store)
-		r.add(Entry{Kind: "instance", ID: i.ID, Name: i.Name, Tenant: i.Tenant, Similar: g.Troubled - 1, Concern: r.Instance(i)})
+		r.add(Entry{Kind: "instance", ID: i.ID, Name: i.Name, Tenant: i.Tenant, Similar: g.Troubled - 1, Members: g.troubled, Concern: r.Instance(i)})
 	}
 }
 
@@ -237,12 +248,37 @@ func (r *reporter) addMachines(m Machines) {
 	for n := range state.Nodes.All(r.Store) {
 		m.Cluster.Nodes++
 		n.Instances = r.onNode[n.ID]
-		r.add(Entry{Kind: "node", ID: n.ID, Name: state.NodeName(n), Concern: m.Node(n)})
+		switch e := (Entry{Kind: "node", ID: n.ID, Name: state.NodeName(n), Concern: m.Node(n)}); {
+		case e.Concern == nil:
+		case e.Cause == cluster.CauseMissing:
+			e.Concern = cmp.Or(r.cutOff(n), e.Concern)
+			r.add(e)
+		case e.Cause == cluster.CauseTunnel || e.Cause == cluster.CauseMTU: // one router may break many
+			r.fold(e)
+		case e.Cause == cluster.CauseSlowDisk && (r.failing[n.ID] || r.servesFailingRoute(n.ID)): // it comes before its likely effects
+			e.Severity = cluster.Error
+			fallthrough
+		default:
+			r.add(e)
+		}
 	}
 	m.Cluster.Unsettled = state.Restored(r.Store)
 	for _, c := range attention.Cluster(m.Cluster) {
 		r.add(Entry{Kind: "cluster", Concern: c})
 	}
+	r.addEncryption(m.Cluster.Nodes)
+}
+
+func (r *reporter) addEncryption(nodes int) {
+	row := state.EncryptionOf(r.Store)
+	facts := attention.EncryptionFacts{Step: row.Step, Since: row.Since}
+	if row.Step != cluster.EncryptionOn {
+		facts.Obstacles = state.EncryptionObstacles(r.Store)
+	}
+	if nodes > 1 {
+		facts.Exposed = state.ExposedNodes(r.Store)
+	}
+	r.add(Entry{Kind: "cluster", Concern: attention.Encryption(facts, r.Now)})
 }
 
 func (r *reporter) addControllers() {

@@ -33,11 +33,15 @@ func (r *reporter) addSpace(spaceOf func(node string) cluster.Space) {
 	}
 }
 
+func mayLackRoom(space cluster.Space, use cluster.DataUse) bool {
+	return use.Filling || space.StagingMiB != nil
+}
+
 // atRisk lists the data on a node that may lack room, the largest first.
 func (r *reporter) atRisk(node string, space cluster.Space) (data []measured) {
 	visible := func(tenant, on string) bool { return on == node && (r.scope == state.Operator || r.scope == tenant) }
 	for id, use := range space.Volumes {
-		if !use.Filling && space.StagingMiB == nil {
+		if !mayLackRoom(space, use) {
 			continue
 		}
 		if v := state.Volumes.Peek(r.Store, id); v != nil && visible(v.Tenant, v.Node) {
@@ -46,7 +50,7 @@ func (r *reporter) atRisk(node string, space cluster.Space) (data []measured) {
 		}
 	}
 	for id, use := range space.Instances {
-		if !use.Filling && space.StagingMiB == nil {
+		if !mayLackRoom(space, use) {
 			continue
 		}
 		if i := state.Instances.Peek(r.Store, id); i != nil && visible(i.Tenant, i.Node) {
@@ -64,7 +68,10 @@ func (r *reporter) addFilling(data []measured) {
 	var stored []attention.Stored
 	for _, d := range data {
 		if d.Filling && (first.ID == "" || d.Tenant == first.Tenant) {
-			first, stored = cmp.Or(first, d.Entry), append(stored, attention.Stored{Kind: d.Kind, Name: d.Name, MiB: d.UsedMiB})
+			if first.ID == "" {
+				first = d.Entry
+			}
+			stored = append(stored, attention.Stored{Kind: d.Kind, Name: d.Name, MiB: d.UsedMiB})
 		}
 	}
 	if len(stored) > 0 {

@@ -60,12 +60,15 @@ func TestSpaceWarnings(t *testing.T) {
 				Instances:  map[string]cluster.DataUse{"i": use(40, 30)},
 				StagingMiB: &c.room,
 			}
-			got := ""
-			for _, e := range (Survey{Store: db.Latest(), Now: time.Now()}).Report("blue", Machines{Space: func(string) cluster.Space { return space }}).Entries {
-				got += e.Summary
-			}
-			if !strings.HasSuffix(got, c.want) || c.want == "" && got != "" {
-				t.Errorf("the status is %q, want %q", got, c.want)
+			whole, divided := func(string) cluster.Space { return space }, SpaceByTenant{Store: db.Latest()}
+			for _, spaceOf := range []func(string) cluster.Space{whole, divided.Of("blue", whole)} {
+				got := ""
+				for _, e := range (Survey{Store: db.Latest(), Now: time.Now()}).Report("blue", Machines{Space: spaceOf}).Entries {
+					got += e.Summary
+				}
+				if !strings.HasSuffix(got, c.want) || c.want == "" && got != "" {
+					t.Errorf("the status is %q, want %q", got, c.want)
+				}
 			}
 		})
 	}

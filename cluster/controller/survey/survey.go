@@ -22,6 +22,8 @@ type Survey struct {
 	Store store.Reader
 	Now   time.Time
 	Vault route.Opener // reads the tenants' own certificates
+	// Overcommit is the cluster's; zero is cluster.DefaultOvercommit.
+	Overcommit cluster.Overcommit
 }
 
 // Instance returns the concern of an instance, or nil. The following methods do the same.
@@ -90,12 +92,21 @@ func (s Survey) examiner() func(catalog.Glance) *attention.Finding {
 // group counts instances that share an entry of the report, and keeps the worst.
 type group struct {
 	attention.Members
-	worst catalog.Glance
-	error bool // the severity of worst
+	count  int
+	last   catalog.Glance // in order of names
+	spread bool           // they are on several nodes
+	worst  catalog.Glance
+	error  bool // the severity of worst
+
+	troubled []string // ids
 }
 
 // add prefers errors, then the newest revision, then the first name.
 func (g *group) add(i catalog.Glance, f *attention.Finding) {
+	g.spread = g.spread || g.count > 0 && g.last.Node != i.Node
+	if g.count++; g.count == 1 || g.last.Before(i) {
+		g.last = i
+	}
 	switch {
 	case i.Ready:
 		g.Ready++
@@ -108,6 +119,7 @@ func (g *group) add(i catalog.Glance, f *attention.Finding) {
 	if f == nil {
 		return
 	}
+	g.troubled = append(g.troubled, i.ID)
 	isError := f.Severity == cluster.Error
 	newer := cmp.Compare(i.Revision, g.worst.Revision)
 	if g.Troubled++; g.Troubled == 1 || isError && !g.error || isError == g.error && (newer > 0 || newer == 0 && i.Before(g.worst)) {
@@ -147,7 +159,10 @@ func (s Survey) service(row cluster.Service, g *group) *cluster.Concern {
 			blocker = attention.Blocker{Service: status.Failure.Service, Reason: status.Failure.Reason, Exists: exists}
 		}
 	}
-	return attention.Service(row, s.members(g), blocker, s.Now)
+	if c := attention.Service(row, s.members(g), blocker, s.Now); c != nil {
+		return c
+	}
+	return s.crowding(row, g)
 }
 
 // Source returns the concern of a project's last deployment.

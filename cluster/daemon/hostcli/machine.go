@@ -32,6 +32,10 @@ func rootFlag(m *install.Machine) cli.Flag {
 	return &cli.StringFlag{Name: "root", Hidden: true, Destination: &m.Root}
 }
 
+func publicAddressFlag(address *string) cli.Flag {
+	return &cli.StringFlag{Name: "public-address", Destination: address, Usage: "IPv4 `ADDRESS` that 1:1 NAT translates to this machine's, or " + install.NoPublicAddress}
+}
+
 // Init is `ciao init`.
 func (Commands) Init() *cli.Command {
 	var machine install.Machine
@@ -41,7 +45,9 @@ func (Commands) Init() *cli.Command {
 		Name: "init", Usage: "Create a cluster on this machine, or repair it", UsageText: "  sudo ciao init\n  sudo ciao init --restore /mnt/backup --password-file vault.key",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "address", Destination: &first.Address, Usage: "`NAME` or address by which other machines reach this one"},
-			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "another `NAME` or address at which users reach the API; may be repeated"}, &first.APINames),
+			publicAddressFlag(&first.PublicAddress),
+			&cli.BoolFlag{Name: "encrypt", Usage: "encrypt tenants' traffic between the machines, on UDP port 8891"},
+			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "another `NAME` or address of the API, for users; may be repeated"}, &first.APINames),
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
 			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "egress `MODE`: own or shared addresses (own if DHCP grants one)"},
 			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "MTU between the machines, in `BYTES`"},
@@ -56,6 +62,9 @@ func (Commands) Init() *cli.Command {
 			}
 			if run.IsSet("memory-store") {
 				first.MemoryStore = new(run.Bool("memory-store"))
+			}
+			if run.IsSet("encrypt") {
+				first.Encrypt = new(run.Bool("encrypt"))
 			}
 			first.Tell = func(sentence string) { fmt.Fprintln(run.App.Writer, terminal.Printable(sentence)) }
 			address, token, err := machine.Init(run.Context, first)
@@ -96,6 +105,7 @@ func (Commands) Join() *cli.Command {
 			&cli.StringFlag{Name: "name", Destination: &newcomer.Name, Usage: "`NAME` of the node (the machine's host name)"},
 			&cli.BoolFlag{Name: "replace", Destination: &newcomer.Replace, Usage: "replace a lost node that has the same name"},
 			&cli.BoolFlag{Name: "compute-only", Destination: &newcomer.ComputeOnly, Usage: "run instances here, but no CNCIs"},
+			publicAddressFlag(&newcomer.PublicAddress),
 			rootFlag(&machine),
 		},
 		Action: func(run *cli.Context) error {
@@ -114,6 +124,7 @@ func (Commands) Join() *cli.Command {
 				return err
 			}
 			newcomer.Address, newcomer.Token = run.Args().First(), token
+			newcomer.Tell = func(sentence string) { fmt.Fprintln(run.App.ErrWriter, terminal.Printable(sentence)) }
 			again := machine.Joined()
 			node, skew, err := machine.Join(run.Context, newcomer)
 			if err != nil {

@@ -123,15 +123,41 @@ func (t *target) receive(ctx context.Context) error {
 		}
 		return nil
 	})
+	if err == nil {
+		err = t.checkEngines(ctx) // this is the last moment at which the source can resume
+	}
 	if err != nil {
 		return err
 	}
 	return t.prepare(t.attempt)
 }
 
+// engineLimit is how long an engine may take to answer a ping.
+const engineLimit = 10 * time.Second
+
+// checkEngines refuses the move if an engine could not start its instances. Nothing else in a move
+// of an uploaded image would notice that.
+func (t *target) checkEngines(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, max(engineLimit, t.scaled(engineLimit)))
+	defer cancel()
+	for _, i := range t.set.Instances {
+		if engine, able := t.host.Driver(i.Start.Kind).(driver.Pinger); able && engine.Ping(limited) != nil {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			err := fmt.Errorf("%w: the engine of %s does not answer; restart it, or choose another node", cluster.ErrConflict, t.host.Name())
+			return cluster.WithCause(err, cluster.CauseNoNode)
+		}
+	}
+	return nil
+}
+
 // accept checks that the node can take the instances and data, and creates the staging directories.
 func (t *target) accept(ctx context.Context) error {
 	if err := t.manifest.check(t.attempt.Attempt); err != nil {
+		return err
+	}
+	if err := t.checkEngines(ctx); err != nil {
 		return err
 	}
 	arrival, err := t.host.Reserve(t.set.Instances)

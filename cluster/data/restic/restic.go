@@ -22,9 +22,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic/address"
-	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/outbound"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -32,7 +32,7 @@ import (
 type Config struct {
 	Sandbox   *sandbox.Sandbox
 	Directory string // for caches; no other runner may use it at the same time
-	Network   proxy.Network
+	Network   outbound.Network
 	TimeScale float64 // multiplies every deadline; default 1
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/restic/restictest"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/outbound"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -28,7 +29,7 @@ func asTenant(t *testing.T, settings task.Repository, resolved string) *restic.R
 	local, err := url.Parse(strings.TrimPrefix(settings.Address, "s3:"))
 	require.NoError(t, err)
 	config := restictest.Config(t)
-	config.Network = proxy.Network{
+	config.Network = outbound.Network{
 		Lookup: func(context.Context, string) ([]netip.Addr, error) {
 			return []netip.Addr{netip.MustParseAddr(resolved)}, nil
 		},

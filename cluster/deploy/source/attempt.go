@@ -310,15 +310,21 @@ func (a *attempt) conclude(plan *deploy.Plan, content cluster.SourceContent) (*a
 			"the files have more than the %d KiB that a project can store; run `ciao apply` on your own machine", cluster.MaxSourceBytes*3/4>>10)})
 	}
 	var steps []api.PlanStep // they have the ETags of the services and jobs
+	var results []deploy.Result
 	for _, r := range a.Steps {
-		steps = append(steps, r.Step)
+		// A rollback's effect changes while the update that it undoes proceeds, which must not
+		// make it fail. Losses of data are in the notes and refusals.
+		if a.source.earlier != nil {
+			r.Effect, r.Step.Effect = "", ""
+		}
+		results, steps = append(results, r), append(steps, r.Step)
 		changed := slices.Contains(a.drift.Changed, r.Name) && r.Result == string(api.PutChanged)
 		deleted := slices.Contains(a.drift.Deleted, r.Name) && len(a.live.Services) > 0 // otherwise the project is down
 		if r.Kind == "service" && (changed || deleted) {
 			a.Reverts = append(a.Reverts, Revert{r.Name, r.Changes})
 		}
 	}
-	a.Digest = digestOf([]any{a.source, a.source.earlier, a.options, a.stored.ID, a.stored.Version, a.Steps, steps})
+	a.Digest = digestOf([]any{a.source, a.source.earlier, a.options, a.stored.ID, a.stored.Version, results, steps})
 	if a.dry {
 		return nil, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -73,6 +74,9 @@ type Driver struct {
 
 var _ driver.Driver = (*Driver)(nil)
 
+// watchdogPeriod makes a frozen agent last for about 12 s.
+const watchdogPeriod = 3 * time.Second
+
 // New checks the configuration.
 func New(config Config) (*Driver, error) {
 	var problems cluster.Problems
@@ -86,7 +90,7 @@ func New(config Config) (*Driver, error) {
 		return nil, fmt.Errorf("CNCI driver: %w", err)
 	}
 	return &Driver{config: config, Carriers: shim.Carriers{
-		Instances: config.Instances, Part: "concentrator", Noun: "CNCI",
+		Instances: config.Instances, Part: "concentrator", Noun: "CNCI", Watchdog: watchdogPeriod,
 		TimeScale: cmp.Or(config.TimeScale, 1), Logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 	}}, nil
 }

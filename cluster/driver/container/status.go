@@ -45,6 +45,12 @@ func (d *Driver) List(ctx context.Context) ([]driver.Status, error) {
 	return slices.DeleteFunc(all, func(status driver.Status) bool { return status.Condition == driver.Absent }), nil
 }
 
+// Ping implements driver.Pinger.
+func (d *Driver) Ping(ctx context.Context) error {
+	_, err := d.engine().Ping(ctx)
+	return classify("connect to the Docker Engine", err)
+}
+
 // each calls do for 0 to n-1, with as many parallel calls as for starts.
 func (d *Driver) each(n int, do func(int)) {
 	var all sync.WaitGroup

@@ -26,8 +26,11 @@ type Carriers struct {
 	Mark      string
 	Noun      string  // what an instance is called in errors
 	TimeScale float64 // multiplies every deadline
-	Logger    *slog.Logger
-	Timed     bool // a watch marks the times of output, for TimedLogs
+	// Watchdog is the period with which Watch looks for frozen programs, and kills them; see
+	// pidfd.KillIfFrozen. Zero leaves them alone.
+	Watchdog time.Duration
+	Logger   *slog.Logger
+	Timed    bool // a watch marks the times of output, for TimedLogs
 
 	meter    cgroup.Meter
 	mu       sync.Mutex

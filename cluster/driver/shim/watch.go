@@ -110,7 +110,7 @@ func (w *endWatch) look(id string) {
 		})
 		return
 	}
-	script, _ := carrier.processes()
+	script, program := carrier.processes()
 	if script.PID == 0 {
 		delete(w.awaited, id)
 		delete(w.marked, id)
@@ -121,6 +121,15 @@ func (w *endWatch) look(id string) {
 	}
 	w.awaited[id] = script
 	w.group.Go(func() {
+		running, ended := context.WithCancel(w.ctx)
+		defer ended()
+		if w.Watchdog > 0 {
+			w.group.Go(func() {
+				if pidfd.KillIfFrozen(running, program.PID, program.Signal, w.Watchdog) {
+					w.Logger.Warn("killed a program that was frozen", "instance", id, "pid", program.PID)
+				}
+			})
+		}
 		if script.Wait(w.ctx) == nil {
 			w.Changed(id)
 		}

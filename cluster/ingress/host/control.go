@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -81,7 +82,7 @@ func (s *supervisor) note(p *proxy, r report) {
 	before := p.report
 	p.report = r
 	s.mu.Unlock()
-	if r.Version != before.Version || r.Serving != before.Serving || r.WebProblem != before.WebProblem || !slices.Equal(r.Busy, before.Busy) {
+	if r.Version != before.Version || r.Serving != before.Serving || r.WebProblem != before.WebProblem || !slices.Equal(r.Busy, before.Busy) || !maps.Equal(r.Failing, before.Failing) {
 		s.changed()
 	}
 }

@@ -197,7 +197,7 @@ func (p *process) report() {
 	if p.launcher == nil {
 		return
 	}
-	r := report{Serving: p.serving, WebProblem: p.webProblem}
+	r := report{Serving: p.serving, WebProblem: p.webProblem, Failing: p.proxy.Failing()}
 	if r.Version, r.Busy = p.proxy.Status(); !p.updated {
 		r.Version = 0 // the version is from a previous connection
 	}

@@ -3,6 +3,7 @@ package host
 import (
 	"log/slog"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 )
 
@@ -52,7 +53,8 @@ type report struct {
 	Busy    []string `json:"busy,omitempty"`
 	Serving bool     `json:"serving,omitempty"` // it has a state, and has begun to accept connections
 	// why the web daemon does not serve Settings.WebHost
-	WebProblem string `json:"web_problem,omitempty"`
+	WebProblem string                             `json:"web_problem,omitempty"`
+	Failing    map[string]cluster.FailingRequests `json:"failing,omitempty"` // by host and path
 }
 
 // maxAnswer bounds a line from a proxy, which is less privileged than the launcher.

@@ -163,6 +163,7 @@ func (h *Host) status(s *session) routing.Status {
 		HoldsAddress:   h.address.held,
 		AddressProblem: h.address.problem,
 		WebProblem:     h.proxies.webProblem(),
+		Failing:        h.proxies.failing(),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 	"github.com/ciaocloud/ciao/internal/pidfd"
 	"github.com/ciaocloud/ciao/internal/statefile"
@@ -262,6 +263,18 @@ func (s *supervisor) status() (applied uint64, busy []string, serving bool) {
 	}
 	slices.Sort(busy)
 	return applied, slices.Compact(busy), serving
+}
+
+// failing returns the failing routes of the newest proxy that accepts connections.
+func (s *supervisor) failing() (routes map[string]cluster.FailingRequests) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.all {
+		if p.serves() {
+			routes = p.report.Failing
+		}
+	}
+	return routes
 }
 
 // drained returns the version that all proxies have applied, or zero while any of them still has

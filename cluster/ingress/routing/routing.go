@@ -225,11 +225,12 @@ type Status struct {
 	// WebSockets do not count.
 	Busy []string `json:"busy,omitempty"`
 	// The rest is as in cluster.IngressNode.
-	Problem        string            `json:"problem,omitempty"`
-	Subnets        map[string]string `json:"subnets,omitempty"`
-	HoldsAddress   bool              `json:"holds_address,omitempty"`
-	AddressProblem string            `json:"address_problem,omitempty"`
-	WebProblem     string            `json:"web_problem,omitempty"`
+	Problem        string                             `json:"problem,omitempty"`
+	Subnets        map[string]string                  `json:"subnets,omitempty"`
+	HoldsAddress   bool                               `json:"holds_address,omitempty"`
+	AddressProblem string                             `json:"address_problem,omitempty"`
+	WebProblem     string                             `json:"web_problem,omitempty"`
+	Failing        map[string]cluster.FailingRequests `json:"failing,omitempty"`
 }
 
 // The leader sends an empty update, and the launcher answers it, at least every Heartbeat. Either

@@ -34,7 +34,7 @@ overrides:
   deb:
     depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce, restic, ca-certificates]
     recommends: [qemu-system-x86, qemu-utils, ovmf, apparmor, busybox-static, iproute2, iputils-ping,
-      openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap, xz-utils]
+      openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap, xz-utils, wireguard-go]
   rpm:
     depends: [/bin/sh, (moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
     recommends: [qemu-system-x86-core, qemu-img, edk2-ovmf, busybox, iproute, iputils,

@@ -73,6 +73,10 @@ func (c Config) locate(name string) (daemons []Daemon, at int, err error) {
 // start starts a program apart from this process. Its log has the name of the daemon.
 func (c Config) start(daemon string, words ...string) (*exec.Cmd, error) {
 	log, err := os.OpenFile(c.LogFile(daemon), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO) {
+		// A daemon without a log can still report the fault of the disk.
+		log, err = os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open its log: %w", err)
 	}

@@ -33,6 +33,19 @@ put_data_on() {
   fi
 }
 
+# spread_replicas prints the status, and follows its advice if a recovery has crowded a service.
+spread_replicas() {
+  local status advice=$' one-node [^`]*`([^`]*)`'
+  status=$(ssh "$alive" ciao status --admin)
+  echo "$status"
+  if [[ $status =~ $advice ]]; then ssh "$alive" "${BASH_REMATCH[1]}"; fi
+}
+
+check_result() {
+  prints 'Nothing needs attention' spread_replicas
+  follow 'Check the result'
+}
+
 explain_failure() {
   echo "$1 failed; the last warnings of the daemons:"
   for log in "$WORK"/*/lib/ciao/daemons/log/*.log; do
@@ -54,14 +67,16 @@ write_note before-the-outage
 power_off one
 follow 'Find your case'
 power_on one
-follow 'Start it again' 'Check the result'
+follow 'Start it again'
+check_result
 has_note before-the-outage
 
 # It dies for good.
 power_off one
 follow 'Find your case' 'Restore its data'
 new_server one
-follow 'Replace it' 'Assign the roles' 'Check the result'
+follow 'Replace it' 'Assign the roles'
+check_result
 
 # Two machines die.
 put_data_on three
@@ -71,7 +86,8 @@ follow 'Recover the quorum' 'Settle the store'
 for dead in one three; do follow 'Restore its data'; done
 new_server one three
 for dead in one three; do follow 'Replace it'; done
-follow 'Assign the roles' 'Check the result'
+follow 'Assign the roles'
+check_result
 
 # All die.
 power_off one two three
@@ -81,13 +97,14 @@ postpone_backups
 
 # The only controller dies, and another machine keeps data that is newer than the backup.
 ssh one ciao update ingress --node one --node two --node three
-follow 'Check the result'
+check_result
 put_data_on two
 ssh one ciao backup --repository vault --wait
 write_note after-the-backup
 power_off one
 new_server one
-follow 'Rebuild the controller' 'Settle the store' 'Restore its data' 'Remove the old node' 'Assign the roles' 'Check the result'
+follow 'Rebuild the controller' 'Settle the store' 'Restore its data' 'Remove the old node' 'Assign the roles'
+check_result
 has_note after-the-backup
 
 page='patching.md'

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
 // Server runs one dnsmasq.
@@ -256,7 +257,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.mu.Unlock()
 		pause, changed := restartPause, s.changed
 		if watched != nil {
-			if watched.Wait(ctx) != nil {
+			if s.await(ctx, watched) != nil {
 				continue // ctx has ended, or the process was replaced
 			}
 			watched.collect()
@@ -272,6 +273,23 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// watchdogPeriod makes a frozen dnsmasq last for about 12 s.
+const watchdogPeriod = 3 * time.Second
+
+// await waits for the end of a dnsmasq, and kills it if it freezes.
+func (s *Server) await(ctx context.Context, p *process) error {
+	var watchdog sync.WaitGroup
+	defer watchdog.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watchdog.Go(func() {
+		if pidfd.KillIfFrozen(ctx, p.PID, p.Signal, watchdogPeriod) {
+			s.log.Warn("killed dnsmasq, which was frozen", "pid", p.PID)
+		}
+	})
+	return p.Wait(ctx)
 }
 
 // revive restarts dnsmasq, unless another process has taken the place of last.

@@ -12,7 +12,8 @@ import (
 // Compile turns a rule in nft's syntax into the kernel's expressions. It supports the known fields
 // (compared with a value, a wildcard name, a prefix, a range of ports or a set), concatenations
 // with a set, and the statements counter, accept, drop, reject, jump, goto, vmap, masquerade, dnat,
-// snat, notrack, add and update. family is bridge, ip or ip6.
+// snat, notrack, add, update and tcp option maxseg size set.
+// family is bridge, ip or ip6.
 func Compile(family, text string) ([]expr.Any, error) {
 	c := compiler{family: family, words: strings.Fields(text)}
 	for len(c.words) > 0 {
@@ -44,6 +45,11 @@ func (c *compiler) next() error {
 		c.emit(&expr.Masq{})
 	case "notrack":
 		c.emit(&expr.Notrack{})
+	case "tcp":
+		if len(c.words) > 1 && c.words[1] == "option" {
+			return c.clamp()
+		}
+		return c.match()
 	case "ct":
 		return c.connection()
 	case "reject":
@@ -62,6 +68,20 @@ func (c *compiler) next() error {
 }
 
 func (c *compiler) emit(exprs ...expr.Any) { c.exprs = append(c.exprs, exprs...) }
+
+// clamp compiles tcp option maxseg size set SIZE. The kernel only ever lowers that option.
+func (c *compiler) clamp() error {
+	const maxSegmentSize = 2 // the option's kind (RFC 9293, section 3.2)
+	text, found := strings.CutPrefix(strings.Join(c.words, " "), "tcp option maxseg size set ")
+	size, err := parsePort(text)
+	if !found || err != nil {
+		return fmt.Errorf("after tcp option, the rule must end with maxseg size set SIZE")
+	}
+	c.words = nil
+	c.emit(&expr.Immediate{Register: register, Data: size},
+		&expr.Exthdr{SourceRegister: register, Type: maxSegmentSize, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt})
+	return nil
+}
 
 // connection compiles ct state WORD,WORD and ct status WORD.
 func (c *compiler) connection() error {

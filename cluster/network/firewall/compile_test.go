@@ -48,6 +48,7 @@ var rules = map[string][]string{
 		`ip frag-off & 0x1fff != 0 accept`,
 		`ether type ip6 frag frag-off 1 frag nexthdr tcp counter drop`,
 		`ip protocol icmp jump regular`,
+		`ip protocol tcp oifname "cx*" tcp option maxseg size set 1350`,
 		`ether type ip6 meta l4proto ipv6-icmp goto regular`,
 		`iifname vmap @subnets`,
 		`iifname != "cp*" update @flows { iifname . ether daddr . udp sport . udp dport }`,

@@ -12,12 +12,35 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Follow reports when Apply has something to check, because the machine's addresses, routes or
 // nftables rules have changed. Several changes may be reported as one. It ends with ctx.
 func (g *Gateway) Follow(ctx context.Context) (changed <-chan struct{}, err error) {
 	return follow(ctx, g.config.Namespace)
+}
+
+// Changes is [Gateway.Follow] for the process's own namespace. It reports at a bounded rate.
+func Changes(ctx context.Context) (<-chan struct{}, error) {
+	changed, err := follow(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	paced := make(chan struct{})
+	go func() {
+		for wait.Sleep(ctx, time.Second) == nil {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+			select {
+			case paced <- struct{}{}:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return paced, nil
 }
 
 const (

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/google/nftables"
@@ -26,8 +27,10 @@ type Ports struct {
 	Interface string   // on which they are open
 	Open      []string // such as 8890/udp
 	Siblings  []string // those of Open that the machine's own CNCIs reach, by their links to it
-	State     string   // file that lists what firewalld was told
-	Namespace string   // path of the machine's network namespace; empty is the process's own
+	// Tunnel is a WireGuard device, on which VXLAN's port is open too; empty is none.
+	Tunnel    string
+	State     string // file that lists what firewalld was told
+	Namespace string // path of the machine's network namespace; empty is the process's own
 
 	settled string // firewalld's rules and the ports when it was last asked
 }
@@ -55,6 +58,9 @@ func (p *Ports) set(ctx context.Context, ports []string) error {
 				rules = append(rules, ours.accepting("-i", "cw+", "-p", protocol, "-m", protocol, "--dport", number))
 			}
 		}
+		if p.Tunnel != "" && len(ports) > 0 {
+			rules = append(rules, ours.accepting("-i", p.Tunnel, "-p", "udp", "-m", "udp", "--dport", strconv.Itoa(cluster.VXLANPort)))
+		}
 		return errors.Join(ours.setRules(func(have chains) map[string][][]string {
 			return map[string][][]string{input: unlessOpen(have[input], rules)}
 		}), p.tellFirewalld(ctx, ports))
@@ -71,28 +77,29 @@ type zonePort struct {
 // tellFirewalld asks firewalld only after its rules have changed, because that is expensive.
 func (p *Ports) tellFirewalld(ctx context.Context, ports []string) error {
 	rules, err := firewalldInput()
-	asked := rules + strings.Join(ports, " ")
+	asked := rules + p.Tunnel + strings.Join(ports, " ")
 	if err != nil || rules == "" || asked == p.settled || len(ports) == 0 && !firewalldRuns(ctx) {
 		return err
 	}
-	var wanted []zonePort
-	if len(ports) > 0 {
-		zone, err := firewalld(ctx, "--get-zone-of-interface="+p.Interface)
-		if err != nil {
-			zone, err = firewalld(ctx, "--get-default-zone")
-		}
-		if err != nil {
-			return fmt.Errorf("ask firewalld for the zone of %s: %w: %w: %s", p.Interface, cluster.ErrUnavailable, err, zone)
-		}
-		for _, port := range ports {
-			wanted = append(wanted, zonePort{zone, port})
+	wanted, err := inZones(ctx, p.Interface, ports)
+	if err == nil && p.Tunnel != "" && len(ports) > 0 {
+		var inner []zonePort
+		if inner, err = inZones(ctx, p.Tunnel, []string{fmt.Sprint(cluster.VXLANPort, "/udp")}); err == nil && !slices.Contains(wanted, inner[0]) {
+			wanted = append(wanted, inner...)
 		}
 	}
-	ours, err := p.closeOthers(ctx, wanted)
 	if err != nil {
 		return err
 	}
-	opened, err := p.openMissing(ctx, ours, wanted)
+	ours, err := p.closeOthers(ctx, wanted)
+	opened := false
+	for len(wanted) > 0 && err == nil {
+		zone := wanted[0].Zone
+		inZone := slices.DeleteFunc(slices.Clone(wanted), func(one zonePort) bool { return one.Zone != zone })
+		var more bool
+		ours, more, err = p.openMissing(ctx, ours, inZone)
+		opened, wanted = opened || more, wanted[len(inZone):]
+	}
 	if err == nil {
 		p.settled = asked
 	}
@@ -100,6 +107,24 @@ func (p *Ports) tellFirewalld(ctx context.Context, ports []string) error {
 		p.settled = ""
 	}
 	return err
+}
+
+// inZones places ports in the zone of a link.
+func inZones(ctx context.Context, link string, ports []string) (placed []zonePort, err error) {
+	if len(ports) == 0 {
+		return nil, nil
+	}
+	zone, err := firewalld(ctx, "--get-zone-of-interface="+link)
+	if err != nil {
+		zone, err = firewalld(ctx, "--get-default-zone")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ask firewalld for the zone of %s: %w: %w: %s", link, cluster.ErrUnavailable, err, zone)
+	}
+	for _, port := range ports {
+		placed = append(placed, zonePort{zone, port})
+	}
+	return placed, nil
 }
 
 // closeOthers closes our ports that are not wanted, and returns the rest.
@@ -125,15 +150,12 @@ func (p *Ports) closeOthers(ctx context.Context, wanted []zonePort) (kept []zone
 	return kept, statefile.WriteJSON(p.State, kept, true)
 }
 
-// openMissing opens ports of one zone. It lists them as ours first.
-func (p *Ports) openMissing(ctx context.Context, ours, wanted []zonePort) (opened bool, err error) {
-	if len(wanted) == 0 {
-		return false, nil
-	}
+// openMissing opens ports of one zone. It lists them as ours first, and returns that list.
+func (p *Ports) openMissing(ctx context.Context, ours, wanted []zonePort) (_ []zonePort, opened bool, err error) {
 	arguments := []string{"--zone=" + wanted[0].Zone}
 	open, err := firewalld(ctx, arguments[0], "--list-ports")
 	if err != nil {
-		return false, fmt.Errorf("ask firewalld for its ports: %w: %w: %s", cluster.ErrUnavailable, err, open)
+		return ours, false, fmt.Errorf("ask firewalld for its ports: %w: %w: %s", cluster.ErrUnavailable, err, open)
 	}
 	for _, one := range wanted {
 		if covers(open, one.Port) {
@@ -145,15 +167,15 @@ func (p *Ports) openMissing(ctx context.Context, ours, wanted []zonePort) (opene
 		}
 	}
 	if len(arguments) == 1 {
-		return false, nil
+		return ours, false, nil
 	}
 	if err := errors.Join(os.MkdirAll(filepath.Dir(p.State), 0o755), statefile.WriteJSON(p.State, ours, true)); err != nil {
-		return false, err
+		return ours, false, err
 	}
 	if out, err := firewalld(ctx, arguments...); err != nil {
-		return false, fmt.Errorf("firewall-cmd %s: %w: %w: %s", strings.Join(arguments, " "), cluster.ErrUnavailable, err, out)
+		return ours, false, fmt.Errorf("firewall-cmd %s: %w: %w: %s", strings.Join(arguments, " "), cluster.ErrUnavailable, err, out)
 	}
-	return true, nil
+	return ours, true, nil
 }
 
 // covers says whether a list such as "22/tcp 1025-65535/udp" has a port.

@@ -39,6 +39,7 @@ type SharedAddress struct {
 	Machine string     // path of the machine's namespace
 	Link    string     // the machine's link to the underlay
 	Address netip.Addr // one of several; invalid is the first
+	Public  netip.Addr // in front of NAT; invalid is none
 	// ClosePrivate closes all private ranges to tenants, as a point-to-point Link does.
 	ClosePrivate bool
 	// private ranges that stay open in both cases
@@ -284,7 +285,7 @@ func (c *CNCI) addresses(ctx context.Context) (own netip.Prefix, public netip.Ad
 	if err == nil && !own.IsValid() {
 		err = fmt.Errorf("the CNCI has no address on its machine's way out, which the launcher gives it: %w", cluster.ErrUnavailable)
 	}
-	return own, machine.Addr(), err
+	return own, cmp.Or(c.config.Shared.Public, machine.Addr()), err
 }
 
 // Run renews the lease, follows the underlay's IPv6 prefixes and the link to the subnet, keeps

@@ -127,6 +127,39 @@ func TestMTUBetweenNodes(t *testing.T) {
 	}
 }
 
+func TestRunningInstanceFollowsALowerMTU(t *testing.T) {
+	m := newMachine(t)
+	one := m.tenant("red", 4151).instance(2)
+	one.Start("sleep", "infinity")
+	m.host.Run("ip", "link", "set", m.parent(), "mtu", "1400")
+	m.apply()
+	if link := one.Run("ip", "link", "show", "eth0"); !strings.Contains(link, "mtu 1350") {
+		t.Errorf("its link is %s", link)
+	}
+}
+
+// A CNCI that was replaced may not know it, and has the same MAC as its successor.
+func TestFormerGatewayIsNotHeard(t *testing.T) {
+	m1 := newMachine(t)
+	m2 := m1.beside("node-2")
+	red1 := m1.tenant("red", 4161)
+	red2 := red1.on(m2)
+	spread(red1, red2)
+	one := red1.instance(2)
+	spread(red1, red2)
+	m1.wanted.Subnets[0].Neighbours = red1.instances() // as in the controller's paths
+	m1.apply()
+	wire, tunnel := networktest.Listen(t, one.Space, "eth0"), networktest.Listen(t, m2.space(), network.VXLANName(red1.subnet.ID))
+	send := func(from netip.Addr, mark string) {
+		tunnel.Send(ethernet(one.mac, network.MACOf(from).String(), unix.ETH_P_IP, udp(from, one.address, 7, 7, []byte(mark))))
+	}
+	send(red1.subnet.Gateway, "from a former gateway")
+	send(netip.MustParseAddr("172.16.0.9"), "from an instance")
+	if wire.SeesBefore("from an instance", "from a former gateway") {
+		t.Error("the frame of the former gateway has arrived")
+	}
+}
+
 // A node that has the tenant no more is refused like any stranger.
 func TestFormerPeersAreStrangers(t *testing.T) {
 	m1 := newMachine(t)

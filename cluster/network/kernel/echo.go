@@ -15,55 +15,31 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/network"
-	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
 // echoLimit is how long one answer may take. The other machine's kernel sends it, however busy its
 // processes are.
 const echoLimit = 500 * time.Millisecond
 
-// echoHeader is VXLAN's header for the key zero (RFC 7348, section 5).
-var echoHeader = []byte{0x08, 0, 0, 0, 0, 0, 0, 0}
-
-// Echo implements network.Machine. The question is an ARP probe for network.EchoAddress, as long as
-// the longest frame of a tenant. The answer arrives at this machine's own port for tunnels, so it
-// proves both directions.
-func (n *Node) Echo(ctx context.Context, other netip.Addr) error {
-	if err := enter(ctx, n.gate); err != nil {
+// Echo implements network.Machine. The question is as long as the longest frame of a tenant.
+func (n *Node) Echo(_ context.Context, other netip.Addr) error {
+	e, err := n.openEchoes("")
+	if err != nil {
 		return err
 	}
-	facts := n.facts
-	leave(n.gate)
-	if other == facts.Underlay {
+	defer e.close()
+	if other == e.facts.Underlay {
 		return nil
 	}
-	namespace, err := netns.Open(n.Namespace())
-	if err != nil {
-		return err
-	}
-	defer namespace.Close()
-	answers, mac, err := listen(namespace, network.EchoLink, arp)
-	if err != nil {
-		return err
-	}
-	defer answers.Close()
-	var out *net.UDPConn
-	if err := netns.InsidePath(n.config.Host, func() (err error) {
-		out, err = net.ListenUDP("udp4", &net.UDPAddr{IP: facts.Underlay.AsSlice()})
-		return err
-	}); err != nil {
-		return network.Unavailable("open a socket for an echo", err)
-	}
-	defer out.Close()
-	ask := func(padding int) error {
-		question := slices.Concat(echoHeader, arpRequest(mac, netip.IPv4Unspecified(), network.EchoAddress), make([]byte, padding))
-		if _, err := out.WriteToUDPAddrPort(question, netip.AddrPortFrom(other, network.VXLANPort)); err != nil {
+	ask := func(size int) error {
+		if err := e.ask(e.mac, other, size); err != nil {
 			return fmt.Errorf("%w: %w", network.ErrClosed, err) // this machine's own firewall or routes
 		}
-		return awaitEcho(answers, mac)
+		return awaitEcho(e.answers, e.mac)
 	}
-	if err = ask(max(0, facts.MTU-arpLength)); errors.Is(err, network.ErrClosed) && ask(0) == nil {
-		return fmt.Errorf("%w (%d bytes)", network.ErrNarrow, facts.MTU+network.Overhead)
+	mtu := e.facts.MTU + network.Overhead
+	if err = ask(mtu); errors.Is(err, network.ErrClosed) && ask(0) == nil {
+		return fmt.Errorf("%w (%d bytes)", network.ErrNarrow, mtu)
 	}
 	return err
 }

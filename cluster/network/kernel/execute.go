@@ -42,6 +42,7 @@ type executor struct {
 	*space
 	index  map[string]int
 	behind map[string]net.HardwareAddr // the MAC at the other end of each veth that it has added
+	others map[int]string              // see farNamespaces
 }
 
 func (e *executor) take(step network.Step) error {
@@ -264,6 +265,9 @@ func (e *executor) setLink(step network.SetLink) error {
 		return e.links.LinkSetAlias(link, step.Value)
 	case network.LinkMTU:
 		mtu, err := strconv.Atoi(step.Value)
+		if err == nil { // first, because only this end is compared
+			err = e.setFarMTU(step.Name, mtu)
+		}
 		if err != nil {
 			return err
 		}

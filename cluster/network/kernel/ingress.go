@@ -142,7 +142,10 @@ func (i Ingress) filter(namespace *os.File, links []network.IngressLink) error {
 		return err
 	}
 	defer node.Close()
-	return errors.Join(replaceTable(namespace, network.IngressProxyTable()), replaceTable(node, network.IngressLinksTable(links)))
+	// The proxy accepts no ICMP from tenants, so it would not learn that encryption has lowered the
+	// path's MTU. This lets the tunnel fragment its packets instead.
+	fragment := netns.Inside(namespace, func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_no_pmtu_disc", []byte("1"), 0) })
+	return errors.Join(fragment, replaceTable(namespace, network.IngressProxyTable()), replaceTable(node, network.IngressLinksTable(links)))
 }
 
 func (i Ingress) removeFilter() error {

@@ -32,6 +32,9 @@ type NodeConfig struct {
 	// underlay address of the node; zero: the first of Parent, or from the underlay's DHCP server
 	Address netip.Prefix
 
+	// Public is the address that 1:1 NAT translates to Address; zero is none. It needs [Node.Mesh].
+	Public netip.Addr
+
 	MTU int // of the underlay, on all machines; zero is that of Parent
 
 	Host string // path of the namespace that has Parent; empty is the process's own
@@ -62,6 +65,15 @@ type Node struct {
 	facts  network.NodeFacts // that go with it
 
 	ingress sync.Mutex // held while the proxy's namespace is made or removed
+
+	// what echoes need, so that they do not wait for the gate
+	tunnels struct {
+		sync.Mutex
+		facts  network.NodeFacts
+		source netip.Addr    // see network.Site.Source
+		wanted *network.Node // nil once peers has its peers
+		peers  []netip.Addr
+	}
 }
 
 // openedNode is a namespace in use.
@@ -114,12 +126,15 @@ func (n *Node) start(ctx context.Context, wanted *network.Node) (facts network.N
 		return facts, nil, err
 	}
 	mtu = cmp.Or(n.config.MTU, mtu)
-	site := network.Site{Cluster: n.config.Cluster, Underlay: prefix, MTU: mtu, Control: n.config.Control, MovePort: n.config.MovePort, Machine: n.config.Machine}
+	site := network.Site{Cluster: n.config.Cluster, Underlay: prefix, Public: n.config.Public, MTU: mtu, Control: n.config.Control, MovePort: n.config.MovePort, Machine: n.config.Machine}
 	image, err := network.DesiredNodeState(site, *wanted)
 	if err != nil {
 		return facts, nil, err
 	}
-	n.last, n.facts = wanted, network.NodeFacts{Underlay: prefix.Addr(), MTU: mtu - network.Overhead}
+	n.last, n.facts = wanted, network.NodeFacts{Underlay: site.Address(), MTU: mtu - network.Overhead}
+	n.tunnels.Lock()
+	n.tunnels.facts, n.tunnels.source, n.tunnels.wanted = n.facts, site.Source(), wanted
+	n.tunnels.Unlock()
 	return n.facts, opened.converger.Start(image), nil
 }
 
@@ -338,6 +353,7 @@ func leave(gate chan struct{}) { <-gate }
 var (
 	_ network.NodeNetwork = (*Node)(nil)
 	_ network.Machine     = (*Node)(nil)
+	_ network.Tunnels     = (*Node)(nil)
 	_ network.Listener    = (*Node)(nil)
 )
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
@@ -76,6 +77,9 @@ func (p *publisher) bind(port network.MachinePort) (held io.Closer, err error) {
 	}
 	address := fmt.Sprintf(":%d", port.Number)
 	err = netns.Inside(p.machine, func() error {
+		if port.UDP && port.Number == cluster.WireGuardPort && tunnelsAreEncrypted() {
+			return errors.New("the machine's tunnels need it") // it is free while wireguard-go restarts
+		}
 		if port.UDP {
 			held, err = net.ListenPacket("udp4", address)
 			return err
@@ -104,14 +108,16 @@ func refuse(listener net.Listener) {
 	}
 }
 
-// replaceTable makes a table as wanted.
-func replaceTable(namespace *os.File, wanted network.Table) error {
+// replaceTable makes a table as wanted in each family. It removes the others with the same name.
+func replaceTable(namespace *os.File, wanted ...network.Table) error {
 	return network.Unavailable("change nftables", firewall.WithTables(namespace, func(tables *firewall.Tables) (err error) {
 		have, want := network.NewImage(), network.NewImage()
-		if have.Tables, err = tables.Read(wanted.ID.Name); err != nil {
+		if have.Tables, err = tables.Read(wanted[0].ID.Name); err != nil {
 			return err
 		}
-		want.Tables[wanted.ID] = wanted
+		for _, table := range wanted {
+			want.Tables[table.ID] = table
+		}
 		for _, step := range network.Plan(have, want) {
 			if change, is := step.(network.Filter); is {
 				err = errors.Join(err, tables.Change(change.Changes))

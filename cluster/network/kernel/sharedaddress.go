@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"io"
 	"net/netip"
 	"os"
@@ -44,7 +45,7 @@ func (s *shared) adapt(wanted network.CNCI) (network.CNCI, []network.Unclaimed) 
 		unable = append(unable, network.Unclaimed{External: m.External,
 			Problem: "external IPs do not work where subnets share their machine's address; publish a port, or ask the operator for network.external: own"})
 	}
-	wanted.Mappings, wanted.Lent, wanted.Public = nil, nil, s.address.last.Addr()
+	wanted.Mappings, wanted.Lent, wanted.Public = nil, nil, cmp.Or(s.config.Public, s.address.last.Addr())
 	if wanted.Exceptions != nil { // while Blocked has only the operator's prefixes
 		wanted.Exceptions = wanted.Exceptions.On(s.address.last.Addr(), wanted)
 	}

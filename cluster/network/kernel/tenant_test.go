@@ -19,6 +19,7 @@ import (
 type machine struct {
 	allowed     []netip.Prefix // network.allowed
 	resolvFiles []string
+	public      netip.Addr
 
 	t       testing.TB
 	name    string
@@ -57,7 +58,7 @@ func (m *machine) beside(name string) *machine {
 // launch is what a launcher works with; a new one after each restart.
 func (m *machine) launch() *kernel.Node {
 	return kernel.NewNode(kernel.NodeConfig{Cluster: m.cluster, Node: m.name, Parent: m.parent(), Machine: m.own, Host: m.host.Path(), Engine: m.engine.Path(),
-		Log: slog.New(slog.NewTextHandler(m.t.Output(), nil))})
+		Public: m.public, Log: slog.New(slog.NewTextHandler(m.t.Output(), nil))})
 }
 
 func (m *machine) parent() string {

@@ -185,7 +185,7 @@ func (n *Nodes) why() string {
 		why = append(why, "; nodes with more instances of its service were passed over"...)
 	}
 	if n.spared {
-		why = append(why, "; nodes that are short of disk space were passed over"...)
+		why = append(why, "; nodes that are short of disk space or have a bad disk were passed over"...)
 	}
 	if n.refused != (refusals{}) {
 		why = n.refused.append(append(why, "; skipped: "...))

@@ -65,9 +65,6 @@ func (s *Server) Kill() error {
 	return s.Close()
 }
 
-// Leads reports whether the member is the raft leader.
-func (s *Server) Leads() bool { return s.Err() == nil && s.member.leads() }
-
 // Marked is the revision up to which the next share of the history will be compacted.
 func (s *Server) Marked() int64 { return s.marked.Load() }
 

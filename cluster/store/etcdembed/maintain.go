@@ -63,16 +63,13 @@ func (s *Server) wait(a <-chan time.Time, b <-chan struct{}) bool {
 }
 
 func (s *Server) tidy() error {
-	alarms, err := s.client.AlarmList(s.ctx)
-	if err != nil {
-		return fmt.Errorf("list alarms: %w", err)
-	}
+	alarms := s.etcd.Server.Alarms() // the client's AlarmList would write to every member's log
 	full := false
-	for _, a := range alarms.Alarms {
+	for _, a := range alarms {
 		full = full || a.Alarm == etcdserverpb.AlarmType_NOSPACE
 	}
 	if s.member != nil {
-		return s.member.tidy(full, alarms.Alarms)
+		return s.member.tidy(full, alarms)
 	}
 	if err := s.trim(full, s.tight() != nil); err != nil {
 		return err
@@ -83,7 +80,7 @@ func (s *Server) tidy() error {
 		}
 	}
 	if full && s.etcd.Server.Backend().Size() < s.config.fileLimit() {
-		return s.disarm(alarms.Alarms)
+		return s.disarm(alarms)
 	}
 	return nil
 }

@@ -98,6 +98,8 @@ func (m *member) start(ctx context.Context) error {
 	m.work.Go(m.watchLeader)
 	m.work.Go(m.watchOthers)
 	m.work.Go(m.watchDisk)
+	m.work.Go(m.watchSyncs)
+	m.work.Go(m.yield)
 	return nil
 }
 

@@ -305,11 +305,17 @@ func (m *member) depose(ctx context.Context, id uint64) error {
 	if best.ID == 0 {
 		return fmt.Errorf("hand over the store's leadership: no other voter answers: %w", store.ErrUnavailable)
 	}
+	return m.transfer(ctx, id, best.ID)
+}
+
+// transfer asks the leader, id, to hand over to a successor, and waits until another member leads.
+func (m *member) transfer(ctx context.Context, id, successor uint64) error {
+	ctx, cancel := context.WithCancel(ctx)
 	// MoveLeader polls only once per heartbeat, and blocks forever if a third member wins.
 	moved := make(chan struct{})
 	go func() {
 		defer close(moved)
-		_ = m.raft().MoveLeader(ctx, id, best.ID)
+		_ = m.raft().MoveLeader(ctx, id, successor)
 	}()
 	defer func() { cancel(); <-moved }()
 	for {
@@ -320,7 +326,7 @@ func (m *member) depose(ctx context.Context, id uint64) error {
 		select {
 		case <-t.over:
 		case <-ctx.Done():
-			return fmt.Errorf("hand over the store's leadership: member %x did not take it in time: %w", best.ID, store.ErrUnavailable)
+			return fmt.Errorf("hand over the store's leadership: member %x did not take it in time: %w", successor, store.ErrUnavailable)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
@@ -19,6 +20,10 @@ const (
 	conditionPath = "/ciao/condition"
 )
 
+// padding fills a packet of Ethernet's size. A path that drops those stalls raft, and so it must
+// also fail the probes.
+var padding = strings.Repeat(" ", 1500)
+
 // listen serves etcd's peer protocol and this member's condition.
 func (m *member) listen() error {
 	listener, err := transport.NewListenerWithOpts(m.peers.Listen, "https",
@@ -28,7 +33,10 @@ func (m *member) listen() error {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", etcdhttp.NewPeerHandler(m.raft().Logger(), m.raft()))
-	mux.HandleFunc("GET "+conditionPath, func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode(m.condition()) })
+	mux.HandleFunc("GET "+conditionPath, func(w http.ResponseWriter, _ *http.Request) {
+		json.NewEncoder(w).Encode(m.condition())
+		io.WriteString(w, padding)
+	})
 	// etcd's handler panics to close a connection, and logs its errors itself.
 	m.listener = &http.Server{Handler: mux, ReadTimeout: 5 * time.Minute, ErrorLog: log.New(io.Discard, "", 0)}
 	go func() { // shut ends it

@@ -28,15 +28,22 @@ type condition struct {
 	Tight         bool `json:"tight,omitempty"`
 	Bloated       bool `json:"bloated,omitempty"`
 	Defragmenting bool `json:"defragmenting,omitempty"`
+	// Judges is false for members of earlier releases, which report neither Disk nor Missed.
+	Judges bool `json:"judges,omitempty"`
+	Disk   Disk `json:"disk,omitzero"`
+	// Missed scores its recent unanswered probes, by member. The map is replaced, never changed.
+	Missed map[uint64]int `json:"missed,omitempty"`
 }
 
 // fitter reports whether c would make a better leader than other.
 func (c condition) fitter(other condition) bool {
-	if busy, otherBusy := c.Full || c.Defragmenting, other.Full || other.Defragmenting; busy != otherBusy {
-		return otherBusy
+	if c.busy() != other.busy() {
+		return other.busy()
 	}
 	return c.Applied > other.Applied
 }
+
+func (c condition) busy() bool { return c.Full || c.Defragmenting || c.Disk.sick() }
 
 // sighting is another member's last answer.
 type sighting struct {
@@ -49,7 +56,7 @@ func (m *member) condition() condition {
 	c := m.own
 	m.mu.Unlock()
 	c.ID, c.Name, c.Applied = m.ID(), m.peers.Name, m.raft().AppliedIndex()
-	c.Full = c.Full || m.room.full() != nil
+	c.Full, c.Judges = c.Full || m.room.full() != nil, true
 	return c
 }
 
@@ -83,10 +90,20 @@ func (m *member) probe(ctx context.Context) map[uint64]condition {
 
 // watchOthers keeps the sightings up to date. One missed answer does not make a member unreached.
 func (m *member) watchOthers() {
+	var missed map[uint64]int
 	for {
-		began := time.Now()
-		m.probe(m.ctx)
+		began, voters, before := time.Now(), m.voters(), missed
+		up := m.probe(m.ctx)
+		missed = map[uint64]int{}
+		for _, id := range voters {
+			if _, answered := up[id]; !answered {
+				missed[id] = min(before[id]+missWeight, maxMissed)
+			} else if before[id] > 1 {
+				missed[id] = before[id] - 1
+			}
+		}
 		m.mu.Lock()
+		m.own.Missed = missed
 		maps.DeleteFunc(m.others, func(_ uint64, s sighting) bool { return began.Sub(s.at) > m.election })
 		m.mu.Unlock()
 		if wait.Sleep(m.ctx, m.election/2) != nil {

@@ -32,7 +32,7 @@ var (
 )
 
 // patience is how long a request waits for a quorum. Most elections end within it.
-func (m *member) patience() time.Duration { return m.election * 3 / 2 }
+func (m *member) patience() time.Duration { return m.election*3/2 + m.Slack() }
 
 // term is a period during which this member sees the same leader, or no leader.
 type term struct {

@@ -17,6 +17,8 @@ func classify(err error) error {
 		return err
 	case errors.Is(err, rpctypes.ErrCompacted):
 		return store.ErrCompacted
+	case errors.Is(err, rpctypes.ErrLeaseNotFound):
+		return fmt.Errorf("etcd's lease: %w", store.ErrNotFound)
 	case errors.Is(err, rpctypes.ErrTooManyOps), errors.Is(err, rpctypes.ErrRequestTooLarge):
 		return fmt.Errorf("etcd: %w: %w", err, store.ErrTooLarge)
 	case errors.Is(err, rpctypes.ErrNoSpace):

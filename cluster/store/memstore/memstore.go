@@ -23,6 +23,7 @@ type Memory struct {
 	revision store.Revision
 	log      []store.RawCommit // complete up to revision
 	grown    chan struct{}     // closed and replaced by each commit
+	leases   []lease           // lease n is at n-1
 }
 
 var _ store.Backend = (*backend)(nil)

@@ -49,6 +49,7 @@ func Run(t *testing.T, make func(*testing.T) Shared) {
 		{"ManyWritersManyStores", testTransfers},
 		{"RandomOperations", testRandom},
 		{"Sync", testSync},
+		{"Leases", testLeases},
 		{"WatchOrder", testWatchOrder},
 		{"WatchFromRevision", testWatchFrom},
 		{"WatchTables", testWatchTables},

@@ -47,6 +47,7 @@ func (c *Cluster) fill(as *client.Client) {
 		Outbound: cluster.Rules{None: true},
 	}))
 	c.must(as.PutRegistryLogin(ctx, "registry.example:5000", cluster.Credentials{User: "deploy", Password: Password}))
+	c.must(as.CreateChannel(ctx, api.CreateChannel{Name: "team", Type: cluster.ChannelSlack, ChannelSettings: api.ChannelSettings{Address: new("https://chat.invalid/hook"), Password: new(Password)}}))
 	var all []api.Instance
 	for _, request := range []api.CreateInstances{
 		{Workload: "web", Name: "web", Count: 3, Labels: map[string]string{"tier": "front"}},

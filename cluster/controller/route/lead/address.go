@@ -89,7 +89,7 @@ func (l *leader) placeAddress(ctx context.Context, view store.Reader, now time.T
 		node, _ := state.Nodes.Get(view, id)
 		r := reports[id]
 		problem, decided := l.problemOf(node, r, now)
-		failed := problem != "" || missing(node)
+		failed := problem != "" || missing(node) || hasBrokenTunnel(node)
 		candidates = append(candidates, candidate{
 			node:      id,
 			working:   decided && !failed,

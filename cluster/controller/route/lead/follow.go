@@ -99,7 +99,8 @@ func (l *leader) followNodes(commit store.Commit) (due bool) {
 		if !slices.Equal(before.Addresses, after.Addresses) || !slices.Equal(before.Underlay, after.Underlay) {
 			l.outdated.internal = true
 		}
-		due = due || after.ID == "" || missing(*before) != missing(*after) || capable(*before) != capable(*after)
+		due = due || after.ID == "" || missing(*before) != missing(*after) || capable(*before) != capable(*after) ||
+			hasBrokenTunnel(*before) != hasBrokenTunnel(*after)
 	}
 	return due
 }

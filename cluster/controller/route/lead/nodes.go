@@ -12,11 +12,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/route"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/fair"
 )
 
 func capable(n cluster.Node) bool { return slices.Contains(n.Features, cluster.FeatureIngress) }
 
 func missing(n cluster.Node) bool { return n.State == cluster.NodeMissing }
+
+// hasBrokenTunnel reports whether a node was set aside because its proxy may not reach instances.
+func hasBrokenTunnel(n cluster.Node) bool {
+	return slices.ContainsFunc(n.Faults, func(f cluster.Fault) bool { return f.Peer != "" && f.FailsOver() })
+}
 
 // enrol removes deleted nodes from the settings, and gives the others a row. A stray gets one too,
 // so that it is told to stop like a node that was removed.
@@ -123,7 +129,7 @@ func (l *leader) rowOf(view store.Reader, before cluster.IngressNode, r report, 
 		row.Problem = problem
 	}
 	row.HoldsAddress, row.AddressProblem = r.status.HoldsAddress, state.Clip(r.status.AddressProblem)
-	row.WebProblem = state.Clip(r.status.WebProblem)
+	row.WebProblem, row.Failing = state.Clip(r.status.WebProblem), l.failingOf(r)
 	for token, version := range l.challenges {
 		if r.status.Version >= version {
 			row.Challenges = append(row.Challenges, token)
@@ -149,6 +155,34 @@ func (l *leader) rowOf(view store.Reader, before cluster.IngressNode, r report, 
 		row.Subnets = problems
 	}
 	return row
+}
+
+// maxFailing keeps a row small.
+const maxFailing = 128
+
+// failingOf returns a node's failing routes. If there are too many, tenants take turns.
+func (l *leader) failingOf(r report) (kept map[string]cluster.FailingRequests) {
+	if len(r.status.Failing) == 0 {
+		return nil
+	}
+	tenants := map[string]string{} // by route
+	for _, site := range l.model.routes.sites {
+		for _, one := range site.Routes {
+			if _, fails := r.status.Failing[one.Host+one.Path]; fails {
+				tenants[one.Host+one.Path] = site.Tenant
+			}
+		}
+	}
+	names := fair.Interleave(tenants)
+	for _, name := range names[:min(len(names), maxFailing)] {
+		if kept == nil {
+			kept = map[string]cluster.FailingRequests{}
+		}
+		f := r.status.Failing[name]
+		f.Problem = state.Clip(f.Problem)
+		kept[name] = f
+	}
+	return kept
 }
 
 // record writes the rows that have changed. It clears the status of nodes that have left the

@@ -1,7 +1,5 @@
 // Package proxy is restic's only network access from its sandbox. It connects only to the server of
-// one repository. For a tenant's repository, it also refuses addresses that the tenant's instances
-// could not reach. It resolves a name once for each connection, and dials the address that it has
-// checked, also through an upstream proxy. Start reading at [Proxy].
+// one repository, by the rules of package outbound. Start reading at [Proxy].
 package proxy
 
 import (
@@ -18,8 +16,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic/address"
+	"github.com/ciaocloud/ciao/cluster/outbound"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+)
+
+// Reasons why a connection is not made.
+var (
+	ErrRefused     = fmt.Errorf("%w: the repository's address is refused", cluster.ErrInvalid)
+	ErrUnreachable = fmt.Errorf("%w: the S3 server cannot be reached", cluster.ErrUnavailable)
 )
 
 const (
@@ -30,7 +36,7 @@ const (
 
 // Proxy serves one run of restic.
 type Proxy struct {
-	Network  Network
+	Network  outbound.Network
 	Address  address.Address
 	Trusted  bool
 	Machines []netip.Addr
@@ -104,6 +110,14 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) error {
 	hangUp()
 	relaying.Wait()
 	return nil
+}
+
+// connect connects to a host of the repository.
+func (p *Proxy) connect(ctx context.Context, host string) (net.Conn, error) {
+	return outbound.Dialer{
+		Network: p.Network, Port: p.Address.Port, Direct: p.Address.Plain || p.Address.Loopback(), Trusted: p.Trusted, Machines: p.Machines,
+		Terms: outbound.Terms{Refused: ErrRefused, Unreachable: ErrUnreachable, Machine: "node", Noun: "repository"},
+	}.Dial(ctx, host)
 }
 
 func (p *Proxy) relay(to, from net.Conn) {

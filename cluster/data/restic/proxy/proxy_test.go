@@ -20,6 +20,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/data/restic/address"
+	"github.com/ciaocloud/ciao/cluster/outbound"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -47,7 +48,7 @@ func newWorld(t *testing.T, text string, dial func() (net.Conn, error), answers 
 	w := &world{answers: answers}
 	w.Proxy = &Proxy{Address: parsed, Machines: []netip.Addr{netip.MustParseAddr("203.0.113.2"), netip.MustParseAddr("10.9.0.2")}}
 	w.Failed = func(err error) { w.mu.Lock(); defer w.mu.Unlock(); w.failures = append(w.failures, err) }
-	w.Network = Network{
+	w.Network = outbound.Network{
 		Blocked: prefixes("198.51.100.0/25", "10.9.1.0/24"),
 		Allowed: prefixes("10.9.0.0/16", "100.64.0.0/10", "127.0.0.0/8"),
 		Links: func() ([]netip.Prefix, error) {
@@ -181,7 +182,7 @@ func TestRedirectLeadsNowhere(t *testing.T) {
 }
 
 func TestUnreachable(t *testing.T) {
-	for answer, dials := range map[string]int{"": 0, "203.0.113.9 203.0.113.10 203.0.113.11 203.0.113.12 2001:db8:2::1": maxDials} {
+	for answer, dials := range map[string]int{"": 0, "203.0.113.9 203.0.113.10 203.0.113.11 203.0.113.12 2001:db8:2::1": 4} {
 		w := newWorld(t, "s3:https://s3.example.test/shop", func() (net.Conn, error) { return nil, syscall.ECONNREFUSED }, answer)
 		stop := w.start(t)
 		w.ask(t, "CONNECT s3.example.test:443")
@@ -194,8 +195,8 @@ func TestUnreachable(t *testing.T) {
 
 const upstreamIP = "203.0.113.80"
 
-func upstream(optional bool) Upstream {
-	return Upstream{Optional: optional, For: func(*url.URL) (*url.URL, error) { return url.Parse("http://me:hunter2@" + upstreamIP + ":3128") }}
+func upstream(optional bool) outbound.Upstream {
+	return outbound.Upstream{Optional: optional, For: func(*url.URL) (*url.URL, error) { return url.Parse("http://me:hunter2@" + upstreamIP + ":3128") }}
 }
 
 func TestUpstream(t *testing.T) {
@@ -244,7 +245,7 @@ func TestUpstream(t *testing.T) {
 func TestMachineWithoutAProxyNamesTheKey(t *testing.T) {
 	for _, resolved := range []string{"", "203.0.113.9"} {
 		w := newWorld(t, "s3:https://s3.example.test/shop", func() (net.Conn, error) { return nil, syscall.ENETUNREACH }, resolved)
-		w.Network.Upstream = Upstream{Optional: true, For: func(*url.URL) (*url.URL, error) { return nil, nil }}
+		w.Network.Upstream = outbound.Upstream{Optional: true, For: func(*url.URL) (*url.URL, error) { return nil, nil }}
 		if _, err := w.connect(t.Context(), "s3.example.test"); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "network.proxy") {
 			t.Errorf("%q: %v", resolved, err)
 		}

@@ -1,4 +1,4 @@
-package proxy
+package outbound
 
 import (
 	"bufio"
@@ -20,7 +20,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 )
 
-const tunnelTimeout = 10 * time.Second
+const (
+	tunnelTimeout = 10 * time.Second
+	maxResponse   = 8 << 10
+)
 
 // Upstream is the HTTP proxy through which a machine reaches HTTPS servers. Tenants read the
 // errors, so these contain neither its URL nor any text that it sends.
@@ -31,58 +34,58 @@ type Upstream struct {
 	Optional bool
 }
 
-// connect connects to a host of the repository.
-func (p *Proxy) connect(ctx context.Context, host string) (net.Conn, error) {
-	upstream := p.Network.Upstream
-	if upstream.For == nil || p.Address.Plain || p.Address.Loopback() {
-		return p.direct(ctx, host)
+// Dial connects to a host. Its errors wrap Terms.Refused or Terms.Unreachable.
+func (d Dialer) Dial(ctx context.Context, host string) (net.Conn, error) {
+	upstream := d.Network.Upstream
+	if upstream.For == nil || d.Direct {
+		return d.direct(ctx, host)
 	}
-	via, err := upstream.For(&url.URL{Scheme: "https", Host: p.withPort(host)})
+	via, err := upstream.For(&url.URL{Scheme: "https", Host: d.withPort(host)})
 	if err != nil || via == nil {
-		server, err := p.direct(ctx, host)
-		if upstream.Optional && errors.Is(err, ErrUnreachable) { // `ciao join` does not copy network.proxy
+		server, err := d.direct(ctx, host)
+		if upstream.Optional && errors.Is(err, d.Terms.Unreachable) { // `ciao join` does not copy network.proxy
 			err = fmt.Errorf("%w; behind a proxy, an operator must set network.proxy in the cluster file of every machine", err)
 		}
 		return server, err
 	}
-	server, err := p.through(ctx, via, host)
+	server, err := d.through(ctx, via, host)
 	if err != nil && upstream.Optional {
-		if server, err := p.direct(ctx, host); err == nil {
+		if server, err := d.direct(ctx, host); err == nil {
 			return server, nil
 		}
 	}
 	return server, err
 }
 
-func (p *Proxy) withPort(host string) string {
-	return net.JoinHostPort(host, strconv.Itoa(int(p.Address.Port)))
+func (d Dialer) withPort(host string) string {
+	return net.JoinHostPort(host, strconv.Itoa(int(d.Port)))
 }
 
 // through connects through an upstream proxy. For an untrusted host it requests the checked IP
 // address, because the proxy might resolve the name differently.
-func (p *Proxy) through(ctx context.Context, via *url.URL, host string) (server net.Conn, err error) {
-	proxies, err := p.Network.lookup(ctx, via.Hostname())
+func (d Dialer) through(ctx context.Context, via *url.URL, host string) (server net.Conn, err error) {
+	proxies, err := d.Network.lookup(ctx, via.Hostname())
 	if err != nil || len(proxies) == 0 {
-		return nil, unusable("its name does not resolve")
+		return nil, d.unusable("its name does not resolve")
 	}
-	if p.Trusted {
-		return p.tunnel(ctx, via, proxies, host)
+	if d.Trusted {
+		return d.tunnel(ctx, via, proxies, host)
 	}
-	found, err := p.Network.lookup(ctx, host)
+	found, err := d.Network.lookup(ctx, host)
 	if err != nil || len(found) == 0 {
-		return nil, fmt.Errorf("%w: the node cannot resolve %s; check the address, or ask an operator to create the repository, so that the node's proxy resolves it",
-			ErrUnreachable, host)
+		return nil, fmt.Errorf("%w: the %s cannot resolve %s; check the address, or ask an operator to create the %s, so that the %[2]s's proxy resolves it",
+			d.Terms.Unreachable, d.Terms.Machine, d.Terms.host(host), d.Terms.Noun)
 	}
-	permitted, err := p.permitted(host, found, slices.Concat(p.Machines, proxies))
+	permitted, err := d.permitted(host, found, slices.Concat(d.Machines, proxies))
 	if err != nil {
 		return nil, err
 	}
 	// network.allowed opens the node's private networks, which may not be those of the proxy.
 	if permitted = outside(permitted, network.PrivateRanges(nil)); len(permitted) == 0 {
-		return p.direct(ctx, host)
+		return d.direct(ctx, host)
 	}
 	for _, ip := range alternate(permitted) {
-		if server, err = p.tunnel(ctx, via, proxies, ip.String()); err == nil {
+		if server, err = d.tunnel(ctx, via, proxies, ip.String()); err == nil {
 			break
 		}
 	}
@@ -90,36 +93,36 @@ func (p *Proxy) through(ctx context.Context, via *url.URL, host string) (server 
 }
 
 // tunnel dials one of the proxy's addresses, and requests a connection to host.
-func (p *Proxy) tunnel(ctx context.Context, via *url.URL, proxies []netip.Addr, host string) (net.Conn, error) {
+func (d Dialer) tunnel(ctx context.Context, via *url.URL, proxies []netip.Addr, host string) (net.Conn, error) {
 	usual, known := map[string]string{"http": "80", "https": "443"}[via.Scheme]
 	port, err := strconv.ParseUint(cmp.Or(via.Port(), usual), 10, 16)
 	if err != nil || !known {
-		return nil, unusable("its URL is not that of an HTTP proxy")
+		return nil, d.unusable("its URL is not that of an HTTP proxy")
 	}
-	conn, err := p.Network.dialAny(ctx, proxies, uint16(port))
+	conn, err := d.Network.dialAny(ctx, proxies, uint16(port))
 	if err != nil {
-		return nil, unusable(reason(err))
+		return nil, d.unusable(reason(err))
 	}
 	if via.Scheme == "https" {
 		conn = tls.Client(conn, &tls.Config{ServerName: via.Hostname()})
 	}
-	status, err := requestTunnel(ctx, conn, via.User, p.withPort(host))
+	status, err := requestTunnel(ctx, conn, via.User, d.withPort(host))
 	if err == nil && status/100 == 2 {
 		return conn, nil
 	}
 	conn.Close()
-	class, remedy := ErrUnreachable, "check the repository's address, and that the server runs"
+	class, remedy := d.Terms.Unreachable, "check the "+d.Terms.Noun+"'s address, and that the server runs"
 	switch {
 	case err != nil:
-		return nil, unusable(reason(err))
+		return nil, d.unusable(reason(err))
 	case status == http.StatusProxyAuthRequired:
-		class, remedy = ErrRefused, "an operator must check the user and password in network.proxy"
-	case status == http.StatusForbidden && p.Trusted:
-		class, remedy = ErrRefused, "allow the server in the proxy, or add it to network.no_proxy"
+		class, remedy = d.Terms.Refused, "an operator must check the user and password in network.proxy"
+	case status == http.StatusForbidden && d.Trusted:
+		class, remedy = d.Terms.Refused, "allow the server in the proxy, or add it to network.no_proxy"
 	case status == http.StatusForbidden:
-		class, remedy = ErrRefused, "if the proxy allows servers only by name, an operator must create the repository"
+		class, remedy = d.Terms.Refused, "if the proxy allows servers only by name, an operator must create the "+d.Terms.Noun
 	}
-	return nil, fmt.Errorf("%w: the node's proxy answers %d %s; %s", class, status, http.StatusText(status), remedy)
+	return nil, fmt.Errorf("%w: the %s's proxy answers %d %s; %s", class, d.Terms.Machine, status, http.StatusText(status), remedy)
 }
 
 // requestTunnel sends CONNECT. Nothing follows the response, because a TLS client speaks first.
@@ -134,13 +137,13 @@ func requestTunnel(ctx context.Context, conn net.Conn, user *url.Userinfo, serve
 	if err := request.Write(conn); err != nil {
 		return 0, err
 	}
-	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxRequest)), request)
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxResponse)), request)
 	if err != nil {
 		return 0, err
 	}
 	return response.StatusCode, nil
 }
 
-func unusable(why string) error {
-	return fmt.Errorf("%w: the node cannot use its proxy: %s; an operator must check network.proxy in its cluster file", ErrUnreachable, why)
+func (d Dialer) unusable(why string) error {
+	return fmt.Errorf("%w: the %s cannot use its proxy: %s; an operator must check network.proxy in its cluster file", d.Terms.Unreachable, d.Terms.Machine, why)
 }

@@ -1,6 +1,11 @@
-package proxy
+// Package outbound connects to the servers that users name, such as those of repositories and
+// channels. For a tenant, it refuses addresses that the tenant's instances could not reach. It
+// resolves a name once for each connection, and dials the address that it has checked, also through
+// an upstream proxy. Start reading at [Dialer].
+package outbound
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -11,14 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
-)
-
-// Reasons why a connection is not made.
-var (
-	ErrRefused     = fmt.Errorf("%w: the repository's address is refused", cluster.ErrInvalid)
-	ErrUnreachable = fmt.Errorf("%w: the S3 server cannot be reached", cluster.ErrUnavailable)
 )
 
 const (
@@ -38,6 +36,26 @@ type Network struct {
 	Dial   func(ctx context.Context, server netip.AddrPort) (net.Conn, error)
 	Links  func() ([]netip.Prefix, error) // the networks that the machine is attached to
 }
+
+// Dialer connects to one port of a user's server.
+type Dialer struct {
+	Network  Network
+	Port     uint16
+	Direct   bool         // never use the upstream proxy
+	Trusted  bool         // an operator has chosen the server, so every address is permitted
+	Machines []netip.Addr // the addresses of the cluster's nodes
+	Terms    Terms
+}
+
+// Terms are the classes and words of a Dialer's errors.
+type Terms struct {
+	Refused, Unreachable error
+	Machine              string // what dials: node or controller
+	Noun                 string // what has the address: repository or channel
+	Host                 string // if set, it replaces the host's name, which is then a secret
+}
+
+func (t Terms) host(name string) string { return cmp.Or(t.Host, name) }
 
 func (n Network) lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
@@ -74,18 +92,19 @@ func (n Network) links() (prefixes []netip.Prefix, err error) {
 }
 
 // direct dials one of a host's permitted addresses. Errors do not reveal those addresses.
-func (p *Proxy) direct(ctx context.Context, host string) (net.Conn, error) {
-	found, err := p.Network.lookup(ctx, host)
+func (d Dialer) direct(ctx context.Context, host string) (net.Conn, error) {
+	found, err := d.Network.lookup(ctx, host)
 	if err != nil || len(found) == 0 {
-		return nil, fmt.Errorf("%w: the node cannot resolve %s; check the repository's address", ErrUnreachable, host)
+		return nil, fmt.Errorf("%w: the %s cannot resolve %s; check the %s's address", d.Terms.Unreachable, d.Terms.Machine, d.Terms.host(host), d.Terms.Noun)
 	}
-	permitted, err := p.permitted(host, found, p.Machines)
+	permitted, err := d.permitted(host, found, d.Machines)
 	if err != nil {
 		return nil, err
 	}
-	server, err := p.Network.dialAny(ctx, permitted, p.Address.Port)
+	server, err := d.Network.dialAny(ctx, permitted, d.Port)
 	if err != nil {
-		return nil, fmt.Errorf("%w: port %d of %s: %s; check the repository's address, and that the server runs", ErrUnreachable, p.Address.Port, host, reason(err))
+		return nil, fmt.Errorf("%w: port %d of %s: %s; check the %s's address, and that the server runs",
+			d.Terms.Unreachable, d.Port, d.Terms.host(host), reason(err), d.Terms.Noun)
 	}
 	return server, nil
 }
@@ -121,28 +140,29 @@ func alternate(all []netip.Addr) []netip.Addr {
 }
 
 // permitted returns at least one of the addresses, or an error.
-func (p *Proxy) permitted(host string, found, machines []netip.Addr) ([]netip.Addr, error) {
+func (d Dialer) permitted(host string, found, machines []netip.Addr) ([]netip.Addr, error) {
 	addresses := make([]netip.Addr, len(found))
 	for i, ip := range found {
 		addresses[i] = ip.Unmap()
 	}
-	if p.Trusted {
+	if d.Trusted {
 		return addresses, nil
 	}
-	links, err := p.Network.links()
+	links, err := d.Network.links()
 	if err != nil {
-		return nil, fmt.Errorf("%w: list the node's own networks: %w", ErrUnreachable, err)
+		return nil, fmt.Errorf("%w: list the %s's own networks: %w", d.Terms.Unreachable, d.Terms.Machine, err)
 	}
-	closed := slices.Concat(network.NeverForwarded(), p.Network.Blocked, links)
+	closed := slices.Concat(network.NeverForwarded(), d.Network.Blocked, links)
 	for _, machine := range machines {
 		machine = machine.Unmap()
 		closed = append(closed, netip.PrefixFrom(machine, machine.BitLen()))
 	}
 	if addresses = outside(addresses, closed); len(addresses) == 0 {
-		return nil, fmt.Errorf("%w: %s leads to a network that is closed to tenants; only an operator can create a repository there", ErrRefused, host)
+		return nil, fmt.Errorf("%w: %s leads to a network that is closed to tenants; only an operator can create a %s there", d.Terms.Refused, d.Terms.host(host), d.Terms.Noun)
 	}
-	if addresses = outside(addresses, network.PrivateRanges(p.Network.Allowed)); len(addresses) == 0 {
-		return nil, fmt.Errorf("%w: %s is in a private network; an operator can create the repository, or add that network to network.allowed", ErrRefused, host)
+	if addresses = outside(addresses, network.PrivateRanges(d.Network.Allowed)); len(addresses) == 0 {
+		return nil, fmt.Errorf("%w: %s is in a private network; an operator can create the %s, or add that network to network.allowed",
+			d.Terms.Refused, d.Terms.host(host), d.Terms.Noun)
 	}
 	return addresses, nil
 }
