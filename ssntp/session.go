@@ -184,29 +184,34 @@ func (s *session) consume(frames, bytes int) {
 }
 
 // acknowledge removes the frames that the other side has acknowledged, and reports whether there
-// were any.
+// were any. They may include frames that this connection has yet to repeat, because a peer that
+// renews its connection keeps receiving on the old one after its hello.
 func (s *session) acknowledge(number uint64) (bool, error) {
 	if number < s.base {
 		return false, nil
 	}
-	if number >= s.next {
-		return false, fmt.Errorf("%w: acknowledges message %d, the last one sent is %d", ErrInvalidFrame, number, s.next-1)
+	if number >= s.top {
+		return false, fmt.Errorf("%w: acknowledges message %d, the last one sent is %d", ErrInvalidFrame, number, s.top-1)
 	}
 	for ; s.base <= number; s.base++ {
 		size := s.queue.at(0).size()
 		s.bytes -= size
-		s.flight -= size
+		if s.base < s.next {
+			s.flight -= size
+		}
 		s.queue.pop()
 	}
+	s.next = max(s.next, s.base)
 	return true, nil
 }
 
 // resume continues on a new connection with a peer that has received our frames up to a number.
+// Acknowledgements of later frames may have overtaken its hello on the old connection.
 func (s *session) resume(received uint64) error {
-	if received+1 < s.base || received >= s.top {
-		return fmt.Errorf("%w: the peer claims to have message %d, but it can only have %d to %d", ErrInvalidFrame, received, s.base-1, s.top-1)
+	if received >= s.top {
+		return fmt.Errorf("%w: the peer claims to have message %d, but the last one sent is %d", ErrInvalidFrame, received, s.top-1)
 	}
-	s.next = received + 1
+	s.next = max(received+1, s.base)
 	s.flight = 0
 	for i := range int(s.next - s.base) {
 		s.flight += s.queue.at(i).size()

@@ -2,6 +2,7 @@ package ssntp
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
@@ -17,7 +18,8 @@ type side struct {
 	decoder *decoder
 	sent    uint64
 	seen    uint64
-	open    []int // sizes of frames that were received and not consumed
+	open    []int   // sizes of frames that were received and not consumed
+	hello   *uint64 // what it had received when it began to renew the connection
 }
 
 // conversation drives two sessions over a wire that breaks, step by step.
@@ -41,9 +43,11 @@ func (c *conversation) connect() {
 		end.wire.Reset()
 		end.decoder = newDecoder(&end.wire, 1<<20, func() {})
 		end.session.windowFrames, end.session.windowBytes = end.session.limits.WindowFrames, end.session.limits.WindowBytes
-		if err := end.session.resume(c.ends[1-i].session.received); err != nil {
+		other := c.ends[1-i]
+		if err := end.session.resume(*cmp.Or(other.hello, &other.session.received)); err != nil {
 			c.t.Fatalf("resume: %v", err)
 		}
+		other.hello = nil
 	}
 }
 
@@ -124,7 +128,10 @@ func (c *conversation) step(what byte) {
 	case 6:
 		c.transmit(i, 1, true)
 	case 7:
-		if what>>4 == 15 {
+		switch what >> 4 {
+		case 14: // the old connection keeps working until the hello has arrived
+			c.ends[i].hello = new(c.ends[i].session.received)
+		case 15:
 			c.connect()
 		}
 	}
