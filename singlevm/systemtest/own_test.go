@@ -35,11 +35,7 @@ func ownTests(t *testing.T, suite string) {
 	handOver(t, filepath.Dir(images), directory)
 	packages := systemPackages(t)
 	for _, name := range append(packages, "singlevm") {
-		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-ldflags=-s -w", "-o", filepath.Join(directory, "tests", program(name)), "./"+name)
-		build.Dir = "../.."
-		if said, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("compile the tests of %s: %v\n%s", name, err, said)
-		}
+		compileTests(t, directory, name)
 	}
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{
 		Suite: suite, Packages: installedPackages(suite), MemoryMiB: 4500,
@@ -55,6 +51,16 @@ func ownTests(t *testing.T, suite string) {
 			continue
 		}
 		m.part(strings.ReplaceAll(name, "/", "-"), "cd ciao/"+name+` && sudo env "PATH=$PATH" REQUIRE=root,docker,qemu,commands ~/ciao/bin/testmachine ~/tests/`+program(name)+runTests)
+	}
+}
+
+// compileTests writes the tests of a package to the folder "tests" of a directory.
+func compileTests(t *testing.T, directory, name string) {
+	t.Helper()
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-ldflags=-s -w", "-o", filepath.Join(directory, "tests", program(name)), "./"+name)
+	build.Dir = "../.."
+	if said, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("compile the tests of %s: %v\n%s", name, err, said)
 	}
 }
 

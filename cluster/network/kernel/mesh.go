@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -41,6 +42,7 @@ func (m *Mesh) Apply(ctx context.Context, wanted network.Mesh) (key string, err 
 		return "", err
 	}
 	defer machine.Close()
+	var userspace bool
 	err = netns.Inside(machine, func() error {
 		failure := m.setPublicAddress(m.node.config.Public)
 		if wanted.Blocked {
@@ -55,11 +57,44 @@ func (m *Mesh) Apply(ctx context.Context, wanted network.Mesh) (key string, err 
 		}
 		if failure = cmp.Or(failure, cluster.Wrap(err, "WireGuard")); wanted.Encryption.Encrypts() {
 			failure = cmp.Or(failure, cluster.Wrap(routeTunnels(link, m.node.config.Public), "route the tunnels through WireGuard"))
+			_, userspace = link.(*netlink.Tuntap)
 		}
 		return failure
 	})
+	if userspace { // without it the tunnels are only slower, and the next call tries again
+		_ = netns.InsidePath(m.node.Namespace(), coalesceSegments)
+	}
 	tables := slices.DeleteFunc(network.MeshTables(m.site, wanted), func(t network.Table) bool { return t.ID.Family == "ip6" && !hasIPv6() })
 	return key, cmp.Or(err, replaceTable(machine, tables...))
+}
+
+// groTimeout is how long a tunnel waits for the next TCP segment. Other packets never wait, nor
+// does a segment with the PSH flag, which ends each write.
+const groTimeout = 50 * time.Microsecond
+
+// coalesceSegments enables generic receive offload (GRO) across batches for the tunnels in the
+// calling thread's namespace. wireguard-go delivers one packet at a time, so each segment would
+// otherwise cross the bridge and its filters alone.
+func coalesceSegments() error {
+	// Only sysfs has the setting, and /sys shows the links of another namespace.
+	sysfs, err := unix.Fsopen("sysfs", unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(sysfs)
+	if err := unix.FsconfigCreate(sysfs); err != nil {
+		return err
+	}
+	root, err := unix.Fsmount(sysfs, unix.FSMOUNT_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(root)
+	files, err := filepath.Glob(fmt.Sprintf("/proc/self/fd/%d/class/net/cx*/gro_flush_timeout", root))
+	for _, file := range files {
+		err = errors.Join(err, os.WriteFile(file, fmt.Append(nil, groTimeout.Nanoseconds()), 0))
+	}
+	return err
 }
 
 // publicLabel marks the public address on the loopback link.

@@ -118,7 +118,7 @@ func leaks(l *lan, wire *networktest.Wire, text string) (seen bool) {
 	return seen
 }
 
-func TestEncryptionBreaksNoConnection(t *testing.T) {
+func TestMeshEncryptionBreaksNoConnection(t *testing.T) {
 	for name, add := range map[string]func(*lan) *machine{"directly": (*lan).machine, "behind NAT": (*lan).behindNAT} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -139,6 +139,11 @@ func TestEncryptionBreaksNoConnection(t *testing.T) {
 				t.Error("the network carries clear text")
 			}
 			networktest.Eventually(t, "a full-size echo", func() bool { return m1.node.Echo(t.Context(), m2.peer.Address) == nil })
+			timeout := m1.host.Run("nsenter", "--net="+m1.node.Namespace(), "unshare", "--mount", "sh", "-ec",
+				"mount -t sysfs sysfs /sys; cat /sys/class/net/"+network.VXLANName("subnet-red")+"/gro_flush_timeout")
+			if userspace := m1.host.IP("link show type tun") != ""; userspace == (strings.TrimSpace(timeout) == "0") {
+				t.Errorf("wireguard-go in use: %t, but the tunnel's GRO timeout is %s", userspace, timeout)
+			}
 			// A guest that ignores ICMP still sends with its own MTU.
 			one.Run("sh", "-c", "ip route flush cache; echo 2 >/proc/sys/net/ipv4/ip_no_pmtu_disc")
 			one.Run("ping", "-c", "1", "-w", "20", "-M", "dont", "-s", "1422", two.address.String())
@@ -152,7 +157,7 @@ func TestEncryptionBreaksNoConnection(t *testing.T) {
 	}
 }
 
-func TestEncryptionFailsClosed(t *testing.T) {
+func TestMeshEncryptionFailsClosed(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	first := l.machine()
@@ -202,7 +207,7 @@ func TestEncryptionFailsClosed(t *testing.T) {
 	}
 }
 
-func TestPreparationFindsWhatWouldBreak(t *testing.T) {
+func TestMeshPreparationFindsWhatWouldBreak(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	m1, m2 := newMember(l.machine()), newMember(l.machine())
@@ -225,7 +230,7 @@ func TestPreparationFindsWhatWouldBreak(t *testing.T) {
 	}
 }
 
-func TestOnlyMembersReachInternalPorts(t *testing.T) {
+func TestMeshGuardsInternalPorts(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	m1, m2, stranger := newMember(l.machine()), newMember(l.machine()), newMember(l.machine())
