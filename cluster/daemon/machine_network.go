@@ -144,7 +144,11 @@ func (n node) watch(of network.NodeNetwork) func(context.Context, func(network.C
 	if !is || n.Config.Network.Isolated {
 		return nil
 	}
-	return (&network.Watcher{Machine: machine, Witness: n.witness, Port: func() int { return n.encryption().Port() }}).Run
+	watcher := &network.Watcher{Machine: machine, Witness: n.witness, Port: func() int { return n.encryption().Port() }}
+	if n.mesh != nil {
+		watcher.Connected = n.mesh.Connected
+	}
+	return watcher.Run
 }
 
 // tunnels are those of the node's machine; nil if the node is not a machine.

@@ -59,7 +59,7 @@ func (f *First) place(had config.Cluster) (keys map[string]any, err error) {
 		}
 	}
 	if keys["public_address"] != nil && f.Address != "" && before != "" && f.Address != before && !had.Replicated() {
-		tell(f.Tell, "The other nodes still look for the controller at "+before+": run the join command below on each of them.")
+		tell(f.Tell, "The other nodes still look for the controller at "+before+": run `ciao join` with the new address on each of them.")
 	}
 	link := linkOfHost(f.Address)
 	if err != nil || before == "" || link == "" || link == had.Network.Underlay {

@@ -73,6 +73,10 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 		return "", token, err
 	}
 	defer unlock()
+	had, _ := config.Load(m.ClusterFile()) // a new machine has none
+	if err := m.verifyPublicAddress(ctx, had, first.PublicAddress); err != nil {
+		return "", token, err
+	}
 	var report []string
 	if first.Restore != nil {
 		report, err = m.restore(ctx, first)
@@ -92,17 +96,22 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 	if err := m.start(ctx); err != nil {
 		return "", token, err
 	}
-	if _, err := m.await(ctx, settings.Name); err != nil {
-		return "", token, err
+	change := addressChange{had, settings}
+	node, err := m.await(ctx, settings.Name)
+	if err != nil {
+		return "", token, change.withUndo(err)
 	}
 	address, _, err = net.SplitHostPort(settings.Controller.Address)
 	if err == nil {
 		token, err = m.token(ctx, settings)
 	}
 	if err == nil {
-		err = settleEncryption(ctx, settings, first)
+		err = change.confirm(ctx, first, node.ID)
 	}
-	return address, token, err
+	if err != nil {
+		return "", token, change.withUndo(err)
+	}
+	return address, token, settleEncryption(ctx, settings, first)
 }
 
 // firstPorts returns the ports that a first machine's daemons are about to take.

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,8 @@ type Watcher struct {
 	Witness func(context.Context) netip.Addr
 	// Port returns the UDP port that the tunnels use now; nil is VXLANPort.
 	Port func() int
+	// Connected returns when the node last connected to a leader; it may be nil.
+	Connected func() time.Time
 
 	witness netip.Addr // the last valid one
 	misses  int        // echoes in a row that a witness should have answered
@@ -49,6 +52,9 @@ type Watcher struct {
 const (
 	lookEvery = time.Second
 	echoEvery = 10 * time.Second // while all is well
+	// A leader restarts when its address changes, and may still answer at the old one. So a node
+	// asks for the witness before each echo for this long after it has connected.
+	refreshFor = 3 * echoEvery
 	// Attempts count and time does not, so a process that was held up blames nobody.
 	maxMisses = 4
 )
@@ -85,8 +91,8 @@ func (w *Watcher) Run(ctx context.Context, tell func(Condition)) {
 // echo tries the tunnel once. Silence counts only if the cluster names the witness afterwards.
 // Only an answer ends a problem.
 func (w *Watcher) echo(ctx context.Context) {
-	if !w.witness.IsValid() {
-		if w.witness = w.Witness(ctx); !w.witness.IsValid() {
+	if !w.witness.IsValid() || w.misses == 0 && w.Connected != nil && time.Since(w.Connected()) < refreshFor {
+		if w.witness = cmp.Or(w.Witness(ctx), w.witness); !w.witness.IsValid() {
 			return
 		}
 	}

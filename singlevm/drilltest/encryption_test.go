@@ -4,8 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -18,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // capture counts the UDP packets at the router that are VXLAN, or have the application's SQL or
@@ -42,6 +48,43 @@ func capture(t *testing.T) *atomic.Int64 {
 		}
 	}()
 	return &exposed
+}
+
+// serveHTTPS adds a route with its own certificate. The returned step verifies that certificate and
+// a page through each member's address.
+func (s *site) serveHTTPS(ctx context.Context, t *testing.T) step {
+	const host = "secure.shop.test"
+	authority, err := certs.NewAuthority("drill", 0)
+	require.NoError(t, err)
+	pair, err := authority.Issue(certs.Web(host))
+	require.NoError(t, err)
+	secret, err := pair.PEM()
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(s.router.Directory(), "tls.pem"), secret, 0o600))
+	_, err = s.members[0].Shell(ctx, `ciao --admin --tenant shop create secret tls --stdin <tls.pem
+		sed -i "s|{host: shop.test, path: /about|{host: $1, port: 8000, certificate: tls}, &|" compose.yaml
+		ciao --admin --tenant shop compose up`, host)
+	require.NoError(t, err)
+	browser := http.Client{Timeout: requestTimeout, Transport: &http.Transport{
+		DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: authority.Pool(), ServerName: host},
+	}}
+	return func(ctx context.Context) error {
+		for _, m := range s.members {
+			r, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+m.Address+"/about", nil)
+			require.NoError(t, err)
+			r.Host = host
+			response, err := browser.Do(r)
+			if err != nil {
+				return err
+			}
+			size, err := io.Copy(io.Discard, response.Body)
+			response.Body.Close()
+			if err != nil || response.StatusCode != http.StatusOK || size != pageSize {
+				return fmt.Errorf("HTTPS through %s: %s with %d bytes (%v)", m, response.Status, size, err)
+			}
+		}
+		return nil
+	}
 }
 
 // TestMachineEncryption encrypts a site under load, and watches the router through moves, failures
@@ -85,6 +128,8 @@ func TestMachineEncryption(t *testing.T) {
 			must("upgrade", within(ctx, recoveryLimit, s.command(m, "init")))
 		}
 	}
+	https := s.serveHTTPS(ctx, t)
+	must("HTTPS", within(ctx, promise, https))
 	must("in clear text", s.awaitHealth(ctx))
 	if conn, err := net.DialTimeout("tcp", m1.Address+":8896", 2*time.Second); err == nil {
 		conn.Close()
@@ -99,6 +144,11 @@ func TestMachineEncryption(t *testing.T) {
 	_, err := s.router.Mend(ctx)
 	must("open the port", err)
 	prints(m2, "is encrypted", "init", "--encrypt")
+	if s.nat {
+		for _, wrong := range []string{nextAddress(m1), m2.Address, "none"} {
+			s.fails(ctx, t, m1, "the cluster sees this machine at "+m1.Address, "init", "--public-address", wrong)
+		}
+	}
 	must("after the switch", s.awaitHealth(ctx))
 	for _, m := range s.members {
 		if e := s.client.experience(m, began); e.failures > 0 {
@@ -121,6 +171,7 @@ func TestMachineEncryption(t *testing.T) {
 			return nil
 		}))
 		must(what, s.awaitHealth(ctx))
+		must(what, within(ctx, promise, https))
 		if n := exposed.Swap(0); n > 0 {
 			t.Errorf("%s: the router has seen %d packets in clear text", what, n)
 		}
@@ -141,6 +192,20 @@ func TestMachineEncryption(t *testing.T) {
 	}
 	serves("after a power failure")
 	must("the rows", s.client.checkRows(ctx))
+
+	if s.nat {
+		s.stopClient() // it reads the machines' addresses
+		renumber(ctx, t, m3)
+		s.client, s.stopClient = startClient(ctx, s.members)
+		for _, m := range []*server{m1, m2} {
+			must("close the port", s.router.Drop(ctx, m, m3, "tcp dport 8897"))
+		}
+		s.fails(ctx, t, m3, "does not reach it", "init", "--public-address", m3.Address)
+		_, err = s.router.Mend(ctx)
+		must("open the port", err)
+		must("a new public address", s.command(m3, "init", "--public-address", m3.Address)(ctx))
+		serves("with a new public address")
+	}
 
 	added, err := s.newServers(ctx, 1)
 	must("boot a fourth machine", err)

@@ -51,6 +51,7 @@ type Keeper struct {
 	wanted  payload.Mesh
 	unknown bool      // the file is damaged, and the leader has sent nothing yet
 	lost    time.Time // since when there is no leader; zero while there is one
+	found   time.Time // when the node last connected to one
 	status  cluster.MeshStatus
 	version uint64 // that was applied last
 }
@@ -97,11 +98,18 @@ func (k *Keeper) SetConnected(connected bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if connected {
-		k.lost = time.Time{}
+		k.lost, k.found = time.Time{}, time.Now()
 	} else if k.lost.IsZero() {
 		k.lost = time.Now()
 	}
 	k.wakeUp()
+}
+
+// Connected returns when the node last connected to a leader.
+func (k *Keeper) Connected() time.Time {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.found
 }
 
 func (k *Keeper) wakeUp() {
