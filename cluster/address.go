@@ -59,3 +59,6 @@ func HardwareAddress(address netip.Addr) string {
 	a := address.As4()
 	return fmt.Sprintf("02:00:%02x:%02x:%02x:%02x", a[0], a[1], a[2], a[3])
 }
+
+// ForwarderMAC is the MAC of the forwarder that belongs to the ingress link with an IPv4 address.
+func ForwarderMAC(link netip.Addr) string { return "02:01" + HardwareAddress(link)[len("02:00"):] }

@@ -56,6 +56,7 @@ const (
 
 	FeatureIngress        Feature = "ingress"
 	FeatureRouteOptions   Feature = "route_options"   // its proxy applies the keys from password on, and reads the PROXY protocol
+	FeatureIngressPorts   Feature = "ingress_ports"   // it forwards published ports, and its CNCIs accept them
 	FeatureSecurityGroups Feature = "security_groups" // its ports and CNCIs enforce them
 
 	FeatureControllers Feature = "controllers" // it learns their addresses, and can be promoted
@@ -76,7 +77,7 @@ func Features() []Feature {
 		FeatureEarlyPull, FeatureNewRoot,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
-		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies,
+		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies, FeatureIngressPorts,
 		FeatureIngress, FeatureRouteOptions, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
 		FeatureMesh,
 	}

@@ -68,6 +68,8 @@ type IngressNode struct {
 	HoldsAddress   bool              `json:"holds_address,omitempty"`
 	AddressProblem string            `json:"address_problem,omitempty"`
 	WebProblem     string            `json:"web_problem,omitempty"` // why it does not serve the web UI
+	// why ports are not published, by port (such as 25/tcp), or by the id of their subnet
+	Unpublished map[string]string `json:"unpublished,omitempty"`
 	// the routes whose requests keep failing there, by host and path
 	Failing map[string]FailingRequests `json:"failing,omitempty"`
 	// tokens of the HTTP-01 challenges that it answers, sorted

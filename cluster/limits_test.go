@@ -133,6 +133,7 @@ func limitsTable(c constants) string {
 	row("`cloud_init`", size(".MaxCloudInit"))
 	row("SSH keys", count(".MaxSSHKeys")+" of "+size(".maxSSHKey"))
 	row("fixed ports at the CNCI", count(".MaxNamedPorts"))
+	row("ports on the ingress nodes, for the whole tenant", count(".MaxIngressPorts")+" in "+count(".MaxIngressSubnets")+" subnets")
 	row("other published ports", count(".MaxPorts")+", "+count(".MaxChosenPorts")+" of them automatic")
 
 	of = "an instance"

@@ -81,7 +81,10 @@ var unroutedRanges = []netip.Prefix{
 
 // OnInternet reports whether the node's tunnels end at a public address.
 func (n Node) OnInternet() bool {
-	return n.Mesh.Public || slices.ContainsFunc(n.Underlay, func(a netip.Addr) bool {
-		return a.IsGlobalUnicast() && !a.IsPrivate() && !slices.ContainsFunc(unroutedRanges, func(p netip.Prefix) bool { return p.Contains(a) })
-	})
+	return n.Mesh.Public || slices.ContainsFunc(n.Underlay, IsPublic)
+}
+
+// IsPublic reports whether an address is routed on the internet.
+func IsPublic(a netip.Addr) bool {
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !slices.ContainsFunc(unroutedRanges, func(p netip.Prefix) bool { return p.Contains(a) })
 }

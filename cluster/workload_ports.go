@@ -23,6 +23,7 @@ const (
 	// the underlay address of the subnet's CNCI; the default
 	AtCNCI       PortAddress = "cnci"
 	AtExternalIP PortAddress = "external-ip" // each external IP of the instance
+	AtIngress    PortAddress = "ingress"     // every ingress node; for services, with shared egress
 )
 
 // PortSpec publishes a port of each instance of a workload, so that it is reached from outside the
@@ -31,7 +32,7 @@ type PortSpec struct {
 	Port     int         `json:"port"` // that the instance listens on
 	Protocol Protocol    `json:"protocol,omitempty"`
 	Address  PortAddress `json:"address,omitempty"`
-	// port of that address. At the CNCI, zero chooses one for each instance. At external IPs the
+	// port of that address. At the CNCI, zero chooses one for each instance. Elsewhere the
 	// default is Port.
 	Published int `json:"published,omitempty"`
 
@@ -40,14 +41,29 @@ type PortSpec struct {
 	Last int `json:"last,omitempty"`
 }
 
+// MachinePort is a port of a machine's own addresses.
+type MachinePort struct {
+	Number uint16 `json:"number"`
+	UDP    bool   `json:"udp,omitempty"` // otherwise TCP
+}
+
+func (p MachinePort) String() string {
+	if p.UDP {
+		return fmt.Sprintf("%d/%s", p.Number, UDP)
+	}
+	return fmt.Sprintf("%d/%s", p.Number, TCP)
+}
+
 // Bounds of published ports.
 const (
-	MaxPorts        = 8     // of a workload, without those that it names at the CNCI
-	MaxChosenPorts  = 4     // of these, the ones with a chosen number
-	MaxNamedPorts   = 256   // of a workload, named at the CNCI
-	FirstChosenPort = 16000 // chosen ports and those of SSH servers are never lower
-	maxPort         = 1<<16 - 1
-	dhcpClientPort  = 68 // of UDP; the CNCI's own DHCP client uses it
+	MaxPorts          = 8     // of a workload, without those that it names at the CNCI
+	MaxChosenPorts    = 4     // of these, the ones with a chosen number
+	MaxNamedPorts     = 256   // of a workload, named at the CNCI or the ingress
+	MaxIngressPorts   = 1024  // of a tenant; each takes a socket on every ingress node
+	MaxIngressSubnets = 16    // of a tenant, with such ports; each takes a namespace there
+	FirstChosenPort   = 16000 // chosen ports and those of SSH servers are never lower
+	maxPort           = 1<<16 - 1
+	dhcpClientPort    = 68 // of UDP; the CNCI's own DHCP client uses it
 )
 
 // portsWithDefaults copies the list, because it belongs to the caller.
@@ -56,7 +72,7 @@ func portsWithDefaults(ports []PortSpec) []PortSpec {
 	for i := range ports {
 		p := &ports[i]
 		p.Protocol, p.Address = cmp.Or(p.Protocol, TCP), cmp.Or(p.Address, AtCNCI)
-		if p.Address == AtExternalIP || p.Last != 0 {
+		if p.Address == AtExternalIP || p.OnIngress() || p.Last != 0 {
 			p.Published = cmp.Or(p.Published, p.Port)
 		}
 	}
@@ -66,16 +82,20 @@ func portsWithDefaults(ports []PortSpec) []PortSpec {
 // Chosen says whether a number at the CNCI is chosen for each instance.
 func (p PortSpec) Chosen() bool { return p.Address == AtCNCI && p.Published == 0 }
 
-// Named says whether the workload names a number at the CNCI. It then leads to one instance of the
-// subnet.
-func (p PortSpec) Named() bool { return p.Address == AtCNCI && p.Published != 0 }
+// Named says whether the workload names a number at the CNCI or the ingress. It then leads to one
+// instance or service of the subnet.
+func (p PortSpec) Named() bool { return (p.Address == AtCNCI || p.OnIngress()) && p.Published != 0 }
+
+// OnIngress reports whether the port is published on every ingress node.
+func (p PortSpec) OnIngress() bool { return p.Address == AtIngress }
 
 // Count is how many ports the spec publishes.
 func (p PortSpec) Count() int { return max(1, p.Last-p.Port+1) }
 
-// Meets says whether two specs publish the same port of the same address.
+// Meets says whether two specs publish the same port of the same address. A CNCI may share the
+// address of an ingress node.
 func (p PortSpec) Meets(o PortSpec) bool {
-	return p.Protocol == o.Protocol && p.Address == o.Address && p.Published != 0 && o.Published != 0 &&
+	return p.Protocol == o.Protocol && (p.Address == o.Address || p.Named() && o.Named()) && p.Published != 0 && o.Published != 0 &&
 		p.Published < o.Published+o.Count() && o.Published < p.Published+p.Count()
 }
 
@@ -128,9 +148,9 @@ func (p PortSpec) validate(at string, problems *Problems) {
 	switch {
 	case p.Last != 0 && p.Address == AtExternalIP:
 		problems.Add(at+"port", "ranges are for the CNCI; %s", wayOut)
-	case p.Address != AtCNCI && p.Address != AtExternalIP:
-		problems.Add(at+"address", "%q cannot publish ports; use cnci or external-ip", p.Address)
-	case p.Address == AtExternalIP && (p.Published < 0 || p.Published > maxPort):
+	case p.Address != AtCNCI && p.Address != AtExternalIP && !p.OnIngress():
+		problems.Add(at+"address", "%q cannot publish ports; use cnci or external-ip, or ingress for a service", p.Address)
+	case p.Address != AtCNCI && (p.Published < 0 || p.Published > maxPort || last > maxPort):
 		problems.Add(at+"published", "must be from 1 to %d", maxPort)
 	case p.Address == AtCNCI && (p.Published < 0 || p.Published > maxPort || last > maxPort):
 		problems.Add(at+"published", "must be from 1 to %d on the CNCI; without it a number is chosen for each instance", maxPort)

@@ -92,10 +92,11 @@ type Endpoint struct {
 
 // PublishedPort is a port of an instance that can be reached from outside its network.
 type PublishedPort struct {
-	Host      string           `json:"host" doc:"the address of its CNCI, or an external IP"`
-	Published int              `json:"published" doc:"the port of that address"`
-	Port      int              `json:"port" doc:"the instance's port that it is forwarded to"`
-	Protocol  cluster.Protocol `json:"protocol" doc:"tcp or udp"`
+	Host       string           `json:"host" doc:"the address of its CNCI or of an ingress node, or an external IP"`
+	Published  int              `json:"published" doc:"the port of that address"`
+	Port       int              `json:"port" doc:"the instance's port that it is forwarded to"`
+	Protocol   cluster.Protocol `json:"protocol" doc:"tcp or udp"`
+	PublicHost string           `json:"public_host,omitempty" doc:"if host is private: a public address of the same machine, where the port is open too"`
 }
 
 // CreateInstances creates instances of one workload.

@@ -10,9 +10,9 @@ import (
 type PortSpec struct {
 	Port      int                 `json:"port" doc:"port that the instance listens on"`
 	Protocol  cluster.Protocol    `json:"protocol,omitempty" doc:"tcp (the default) or udp"`
-	Address   cluster.PortAddress `json:"address,omitempty" doc:"cnci (the default): the address of the CNCI of the instance's subnet; external-ip: its external IPs"`
-	Published int                 `json:"published,omitempty" doc:"published port; on the CNCI 1 to 65535, for one instance per subnet; defaults to a free port on the CNCI, and to port on external IPs"`
-	Last      int                 `json:"last,omitempty" doc:"last port of a range that starts at port (CNCI only); the published range starts at published, which defaults to port"`
+	Address   cluster.PortAddress `json:"address,omitempty" doc:"cnci (the default): the address of the CNCI of the instance's subnet; external-ip: its external IPs; ingress: every ingress node, for a service in a cluster with shared egress"`
+	Published int                 `json:"published,omitempty" doc:"published port; on the CNCI 1 to 65535, for one instance per subnet; defaults to a free port on the CNCI, and to port elsewhere"`
+	Last      int                 `json:"last,omitempty" doc:"last port of a range that starts at port (not on external IPs); the published range starts at published, which defaults to port"`
 }
 
 // Workload is the recipe of instances.

@@ -86,7 +86,7 @@ func endpointOf(at netip.AddrPort, user string) *api.Endpoint {
 func portsOf(published []controller.PublishedPort) []api.PublishedPort {
 	ports := make([]api.PublishedPort, 0, len(published))
 	for _, p := range published {
-		ports = append(ports, api.PublishedPort{Host: p.At.Addr().String(), Published: int(p.At.Port()), Port: p.Port, Protocol: p.Protocol})
+		ports = append(ports, api.PublishedPort{Host: p.At.Addr().String(), Published: int(p.At.Port()), Port: p.Port, Protocol: p.Protocol, PublicHost: p.PublicHost})
 	}
 	return ports
 }

@@ -133,7 +133,7 @@ func (a *Agent) network() network.CNCI {
 	wanted := network.CNCI{
 		Subnet: network.Subnet{ID: w.Subnet, Tenant: w.Tenant, Key: w.Key, Prefix: w.Prefix, Gateway: w.Gateway, Prefix6: w.Prefix6, Gateway6: w.Gateway6},
 		Domain: w.Domain, Blocked: a.config.Blocked, Machines: w.Machines, Lent: w.Lent, Ingress: w.Ingress,
-		Standby:    w.Standby,
+		Standby: w.Standby, Forwarders: w.Forwarders,
 		Exceptions: a.ownExceptions(), Services: a.services(), Projects: a.projects(),
 	}
 	wanted.Subnet.Policy = w.Policy.Unpack()

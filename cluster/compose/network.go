@@ -188,7 +188,15 @@ func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool
 	case host.IsLoopback():
 		s.t.note(k, fmt.Sprintf("%s-1 %d", s.entry.Name, p.Target), "ports on a loopback address are not published; reach them with `ciao port-forward INSTANCE PORT`")
 	default:
-		if !host.IsUnspecified() {
+		address := cluster.AtCNCI
+		switch {
+		case s.publish.onIngress && !host.IsUnspecified():
+			s.t.refuse(k, "`publish: ingress` opens the port on all addresses of the ingress nodes; remove %s, or use 127.0.0.1 to keep the port private", host)
+		case s.publish.onIngress && published == 0:
+			s.t.refuse(k, "`publish: ingress` needs a fixed port number; write \"%d:%[1]d\"", p.Target)
+		case s.publish.onIngress:
+			address = cluster.AtIngress
+		case !host.IsUnspecified():
 			s.t.note(k, p.HostIP, "ports are published at the address of the tenant's CNCI instead, for everybody who can reach that address")
 		}
 		if s.t.isolated(s.Name) {
@@ -196,7 +204,7 @@ func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool
 		}
 		s.noteBypass(p, k)
 		protocol := cluster.Protocol(strings.ToLower(cmp.Or(p.Protocol, "tcp")))
-		return cluster.PortSpec{Port: int(p.Target), Protocol: protocol, Address: cluster.AtCNCI, Published: published}, true
+		return cluster.PortSpec{Port: int(p.Target), Protocol: protocol, Address: address, Published: published}, true
 	}
 	return cluster.PortSpec{}, false
 }

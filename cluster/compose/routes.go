@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,8 +17,24 @@ import (
 // routeKeys are the keys of a service's x-ciao that concern the ingress.
 type routeKeys struct {
 	config.RouteKeys
-	// Publish, if false, leaves all of the service's ports unpublished.
-	Publish *bool `yaml:"publish" null:"refused" want:"true or false"`
+	Publish publishing `yaml:"publish" null:"refused" want:"true, false or ingress"`
+}
+
+// publishing says where a service's ports are published. The zero value is the CNCI.
+type publishing struct{ nowhere, onIngress bool }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (p *publishing) UnmarshalText(text []byte) error {
+	switch strings.ToLower(string(text)) {
+	case "true", "yes", "on":
+	case "false", "no", "off":
+		p.nowhere = true
+	case string(cluster.AtIngress):
+		p.onIngress = true
+	default:
+		return errors.New("true, false or ingress is needed")
+	}
+	return nil
 }
 
 // readRouteSettings reads the top-level x-ciao.
@@ -81,7 +98,7 @@ func (s *service) routes(x routeKeys) {
 			s.t.refuse(k, "the file does not show on which port %s serves plain HTTP; add that port to its x-ciao, as in `port: 8080`", s.Name)
 		}
 	}
-	s.entry.Routes, s.unpublished = routes, x.Publish != nil && !*x.Publish
+	s.entry.Routes, s.publish = routes, x.Publish
 }
 
 // localURL finds the port in a health check such as `curl http://localhost:8080/health`.
@@ -158,10 +175,10 @@ func (s *service) routed(p types.ServicePortConfig) bool {
 // belong to the ingress, so a route replaces them.
 func (s *service) leavesToIngress(p types.ServicePortConfig, k key) bool {
 	replaced := s.routed(p) && (p.Published == "80" || p.Published == "443")
-	if replaced && !s.unpublished {
+	if replaced && !s.publish.nowhere {
 		s.t.note(k, s.Name+" "+portName(p.Published, p.Target), "not published, because the service's route serves that port")
 	}
-	return replaced || s.unpublished
+	return replaced || s.publish.nowhere
 }
 
 // noteBypass notes a published port that a route leads to, unless all routes are open ones below

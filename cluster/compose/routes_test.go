@@ -364,3 +364,18 @@ func TestEmptyAddressOfAPort(t *testing.T) {
 		load(t, f.write(t))
 	}
 }
+
+func TestPublishOnIngress(t *testing.T) {
+	const extension = "\nx-ciao: {publish: ingress}"
+	p := load(t, webWith("ports: ['25:2525', '7000-7001:7000-7001/udp', '127.0.0.1:9:9']"+extension).write(t))
+	if got := fmt.Sprint(p.Files.Workloads[0].Spec.Ports); got != "[{2525 tcp ingress 25 0} {7000 udp ingress 7000 7001}]" {
+		t.Errorf("the ports are %s", got)
+	}
+	for text, want := range map[string]string{
+		"ports: ['25']" + extension:             `write "25:25"`,
+		"ports: ['10.8.0.1:25:25']" + extension: "remove 10.8.0.1",
+		"x-ciao: {publish: everywhere}":         "true, false or ingress",
+	} {
+		wantLines(t, refusalOf(t, webWith(text).write(t)), "compose.yaml:4: …"+want)
+	}
+}

@@ -27,7 +27,7 @@ type service struct {
 	// origins maps list items of the workload, such as ports[0], to their Compose keys.
 	origins map[string]key
 
-	unpublished bool // x-ciao has publish: false
+	publish publishing
 }
 
 func (s *service) refuse(name, format string, args ...any) {

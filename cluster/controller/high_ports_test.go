@@ -3,12 +3,14 @@ package controller
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -73,6 +75,27 @@ func TestServiceNamesThePortThatWasChosenForIt(t *testing.T) {
 		}))
 		if got := w.published("app-1"); len(got) != 1 || got[0].At.Port() == pinned {
 			t.Errorf("the service names %d, and its instance has %v", pinned, got)
+		}
+	})
+}
+
+// With shared egress, a port is open on all addresses of its machine, and not only on the VPN's.
+func TestPortsNameTheirPublicAddress(t *testing.T) {
+	inWorld(t, func(w *world) {
+		vpn, public := netip.MustParseAddr("100.64.0.2"), netip.MustParseAddr("192.88.99.2")
+		require.NoError(t, w.c.update(w.ctx, func(tx store.Tx) error {
+			return state.Nodes.Put(tx, cluster.Node{ID: "rented", Addresses: []netip.Addr{vpn, netip.MustParseAddr("172.17.0.1"), public}})
+		}))
+		for _, c := range []struct {
+			shared bool
+			at     netip.Addr
+			want   string
+		}{{true, vpn, public.String()}, {true, public, ""}, {false, vpn, ""}} {
+			w.sharedPorts = c.shared
+			w.restart()
+			if got := w.c.publishedAt(w.c.View(), "rented", c.at, payload.EndpointPort{}).PublicHost; got != c.want {
+				t.Errorf("%+v: got %q", c, got)
+			}
 		}
 	})
 }

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -14,6 +15,8 @@ type PublishedPort struct {
 	At       netip.AddrPort
 	Protocol cluster.Protocol
 	Port     int // of the instance
+	// PublicHost is a public address at which the port is open too, if At is private.
+	PublicHost string
 }
 
 // PublishedPorts are where the ports of an instance are reached, as far as it has a CNCI or
@@ -27,7 +30,7 @@ func (c *Controller) PublishedPorts(i cluster.Instance) []PublishedPort {
 	if err != nil {
 		return nil // it has none yet
 	}
-	return locatePorts(r, subnet, state.EndpointPorts(i, subnet.Prefix), externalAddresses(r, i.ID))
+	return c.locatePorts(r, subnet, state.EndpointPorts(i, subnet.Prefix), externalAddresses(r, i.ID))
 }
 
 // ServicePorts are where the ports of a service are reached, as far as it has a CNCI or external
@@ -41,7 +44,12 @@ func (c *Controller) ServicePorts(s cluster.Service) []PublishedPort {
 	if err != nil {
 		return nil // it has none yet
 	}
-	return locatePorts(r, subnet, state.ServicePorts(s), serviceAddresses(r, s.ID))
+	published := c.locatePorts(r, subnet, state.ServicePorts(s), serviceAddresses(r, s.ID))
+	open, _ := state.LocateIngressPorts(r, s)
+	for _, p := range open {
+		published = append(published, c.publishedAt(r, p.Node, p.Address, p.EndpointPort))
+	}
+	return published
 }
 
 // ServiceAddresses are the external IPs that are attached to a service.
@@ -49,7 +57,7 @@ func (c *Controller) ServiceAddresses(id string) []netip.Addr {
 	return serviceAddresses(c.store.Latest(), id)
 }
 
-func locatePorts(r store.Reader, subnet cluster.Subnet, ports []payload.EndpointPort, external []netip.Addr) (published []PublishedPort) {
+func (c *Controller) locatePorts(r store.Reader, subnet cluster.Subnet, ports []payload.EndpointPort, external []netip.Addr) (published []PublishedPort) {
 	cnci, _ := cnciOf(r, subnet)
 	for _, port := range ports {
 		at := []netip.Addr{cnci.Underlay}
@@ -57,12 +65,24 @@ func locatePorts(r store.Reader, subnet cluster.Subnet, ports []payload.Endpoint
 			at = external
 		}
 		for _, address := range at {
-			if address.IsValid() {
-				published = append(published, PublishedPort{netip.AddrPortFrom(address, port.Published), protocolOf(port), int(port.Port)})
+			if address.IsValid() && !port.Ingress {
+				published = append(published, c.publishedAt(r, cnci.Node, address, port))
 			}
 		}
 	}
 	return published
+}
+
+// publishedAt describes a port at one address of a node. With shared egress it is open on all of
+// the machine's IPv4 addresses, which surprises those whose cluster runs on a VPN.
+func (c *Controller) publishedAt(r store.Reader, node string, address netip.Addr, port payload.EndpointPort) PublishedPort {
+	p := PublishedPort{At: netip.AddrPortFrom(address, port.Published), Protocol: protocolOf(port), Port: int(port.Port)}
+	if n := state.Nodes.Peek(r, node); n != nil && c.site.SharedPorts && !cluster.IsPublic(address) {
+		if at := slices.IndexFunc(n.Addresses, func(a netip.Addr) bool { return a.Is4() && cluster.IsPublic(a) }); at >= 0 {
+			p.PublicHost = n.Addresses[at].String()
+		}
+	}
+	return p
 }
 
 func protocolOf(p payload.EndpointPort) cluster.Protocol {

@@ -71,7 +71,7 @@ func TestPublishedPorts(t *testing.T) {
 		}
 		own := cncis[0].Underlay
 		want := []PublishedPort{
-			{netip.AddrPortFrom(own, 16008), cluster.TCP, 80}, {netip.AddrPortFrom(own, 53), cluster.UDP, 53}, {netip.AddrPortFrom(own, 16009), cluster.TCP, 81},
+			{netip.AddrPortFrom(own, 16008), cluster.TCP, 80, ""}, {netip.AddrPortFrom(own, 53), cluster.UDP, 53, ""}, {netip.AddrPortFrom(own, 16009), cluster.TCP, 81, ""},
 		}
 		same := cmpopts.EquateComparable(netip.AddrPort{})
 		if diff := cmp.Diff(want, w.published("s"), same); diff != "" {
@@ -79,7 +79,7 @@ func TestPublishedPorts(t *testing.T) {
 		}
 		one, two := w.lendTo("s"), w.lendTo("s")
 		for _, address := range slices.Sorted(slices.Values([]string{one, two})) {
-			want = append(want, PublishedPort{netip.AddrPortFrom(netip.MustParseAddr(address), 80), cluster.TCP, 8080})
+			want = append(want, PublishedPort{netip.AddrPortFrom(netip.MustParseAddr(address), 80), cluster.TCP, 8080, ""})
 		}
 		if diff := cmp.Diff(want, w.published("s"), same); diff != "" {
 			t.Error("with two external IPs (-want +got):", diff)
@@ -250,6 +250,16 @@ func TestPortsOfMachinesAreUnique(t *testing.T) {
 			if strings.HasPrefix(claim.Key, "ports/") {
 				t.Errorf("%s is left", claim.Key)
 			}
+		}
+	})
+}
+
+func TestOnlyServicesPublishOnTheIngress(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.publish("mail", cluster.PortSpec{Port: 25, Address: cluster.AtIngress})
+		_, err := w.c.CreateInstances(w.ctx, w.tenant.ID, InstanceRequest{Workload: "mail", Count: 1})
+		if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "only a service") {
+			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -35,8 +35,13 @@ func (n node) ingress(of network.NodeNetwork, opened func(context.Context)) (*ho
 	_ = level.UnmarshalText([]byte(n.Config.LogLevel)) // config has validated it
 	// The proxy needs nothing of the environment but the mark of the cluster's processes.
 	environment := slices.DeleteFunc(os.Environ(), func(variable string) bool { return !strings.HasPrefix(variable, supervise.Mark+"=") })
+	var forwarders *kernel.Forwarders
+	if n.sharesPorts() {
+		forwarders = node.Ingress().Forwarders(daemonPorts(n.Config))
+	}
 	return host.New(host.Config{
 		Network:     node.Ingress(),
+		Forwarders:  forwarders,
 		Directory:   host.Directory(n.Config.Launcher.Directory),
 		Program:     "/proc/self/exe", // an upgrade may have replaced the file
 		Arguments:   []string{os.Args[0], "run", IngressRole},

@@ -181,7 +181,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if err != nil {
 		return err
 	}
-	wall.steps = n.firewallSteps(roles, listening)
+	wall.steps = n.firewallSteps(roles, listening, func() bool { return ingress != nil && ingress.Forwarding() })
 	parts = append(append(parts, tasks.Sweep), wall.open(ctx)...)
 	n.logger.Info("launcher runs", "node", n.id, "roles", roles.String(), "version", n.Version)
 	parts = append(parts, service.Run, serveMetrics("launcher.metrics", n.Config.Launcher.Metrics, n.logger, append(sources, service.Metrics)...))

@@ -25,8 +25,8 @@ import (
 )
 
 // firewallSteps open the machine's ports and its shared way out. listening reports whether the
-// ingress has its ports.
-func (n node) firewallSteps(roles ssntp.Role, listening func() bool) (steps []part) {
+// ingress has its ports, and forwarding whether it needs the way out even without CNCIs.
+func (n node) firewallSteps(roles ssntp.Role, listening, forwarding func() bool) (steps []part) {
 	if settings := n.Config.Network; settings.Open != nil { // an empty list closes what was open
 		ports := &firewall.Ports{Cluster: n.Config.Name, Interface: settings.Underlay, State: n.Config.Launcher.OpenPortsFile()}
 		always := portsToOpen(n.Config)
@@ -39,13 +39,19 @@ func (n node) firewallSteps(roles ssntp.Role, listening func() bool) (steps []pa
 			return ports.Apply(ctx)
 		})
 	}
-	if n.sharesPorts() && roles&ssntp.RoleNetAgent != 0 {
+	if n.sharesPorts() {
 		egress := kernel.WayOutConfig{Cluster: n.Config.Name, State: n.Config.Launcher.WayOutFile(), Ingress: listening, Log: n.logger}
 		if n.Config.Edge.Enabled() {
 			address, _ := netip.ParsePrefix(n.Config.Network.Address) // empty is the link's first
 			egress.Exceptions = &kernel.SharedAddress{Link: n.Config.Network.Underlay, Address: address.Addr()}
 		}
-		steps = append(steps, kernel.NewWayOut(egress).Apply)
+		out := kernel.NewWayOut(egress)
+		steps = append(steps, func(ctx context.Context) error {
+			if roles&ssntp.RoleNetAgent == 0 && !forwarding() {
+				return nil
+			}
+			return out.Apply(ctx)
+		})
 	}
 	return steps
 }

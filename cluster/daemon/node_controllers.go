@@ -102,11 +102,21 @@ func (n node) control() (control []netip.AddrPort, err error) {
 
 // reservedPorts are the TCP ports that tenants must not publish on this machine although they may
 // be free: a standby scheduler does not listen until it takes over.
-func reservedPorts(c config.Cluster) (ports []uint16) {
+func reservedPorts(c config.Cluster) []uint16 {
 	if !c.Replicated() || c.Network.External != config.SharedAddress {
 		return nil
 	}
-	for _, address := range []string{c.Scheduler.Listen, c.Controller.Listen, c.Controller.Store.Listen} {
+	return portNumbers(c.Scheduler.Listen, c.Controller.Listen, c.Controller.Store.Listen)
+}
+
+// daemonPorts are the TCP ports of all daemons that the machine may run. They are free for a moment
+// whenever one restarts.
+func daemonPorts(c config.Cluster) []uint16 {
+	return append(portNumbers(c.Scheduler.Listen, c.Controller.Listen, c.Controller.Store.Listen, c.Scheduler.Metrics, c.Launcher.Metrics, c.Web.Listen), movePort(c))
+}
+
+func portNumbers(addresses ...string) (ports []uint16) {
+	for _, address := range addresses {
 		_, port, _ := net.SplitHostPort(address) // config has validated it
 		if number, err := strconv.ParseUint(port, 10, 16); err == nil {
 			ports = append(ports, uint16(number))

@@ -91,6 +91,10 @@ func (c CNCI) serviceRules(own netip.Addr) (rules []Rule) {
 		}
 		externals := c.externalsOf(s)
 		for _, port := range s.Ports {
+			if port.Ingress && len(c.Forwarders) > 0 {
+				rules = append(rules, Rule{"port", fmt.Sprintf(`%s iifname "%s" ip daddr @%s %s`, port.match(), SubnetLink, forwardedSet, c.balance(s, port.Port))})
+				continue
+			}
 			for _, address := range c.addressesOf(port, own, externals) {
 				rules = append(rules, Rule{"port", fmt.Sprintf("ip daddr %s %s %s", address, port.match(), c.balance(s, port.Port))})
 			}
@@ -130,6 +134,9 @@ func (c CNCI) externalsOf(s Service) (externals []netip.Addr) {
 
 // addressesOf are the addresses at which a port is published.
 func (c CNCI) addressesOf(port EndpointPort, own netip.Addr, externals []netip.Addr) []netip.Addr {
+	if port.Ingress {
+		return c.forwardedAddresses()
+	}
 	if port.External {
 		return externals
 	}
@@ -147,8 +154,8 @@ func (c CNCI) StaleFlows(own netip.Addr) func(client netip.Addr, to netip.AddrPo
 			services[netip.AddrPortFrom(address, 0)] = s
 		}
 		for _, port := range s.Ports {
-			if port.UDP && !port.External {
-				for _, address := range c.ownAddresses(own) {
+			if port.UDP && (port.Ingress || !port.External) {
+				for _, address := range c.addressesOf(port, own, nil) {
 					services[netip.AddrPortFrom(address, port.Published)] = s
 				}
 			}

@@ -61,6 +61,8 @@ type Peer struct {
 	CNCI string // in whose namespace it is; empty is where the engine looks for it
 	// Ingress says that it is in the namespace of the ingress proxy.
 	Ingress bool
+	// Forwarder is the id of the forwarder in whose namespace it is.
+	Forwarder string
 }
 
 // remake reports whether the link has to be made again, because changing its attributes is not
@@ -120,7 +122,7 @@ type Set struct {
 // reached by jump or goto.
 type Chain struct {
 	Name     string
-	Type     string // filter or nat
+	Type     string // filter, nat or route
 	Hook     string
 	Priority int
 	Policy   string // accept or drop

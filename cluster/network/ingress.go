@@ -14,6 +14,9 @@ type IngressLink struct {
 	Subnet  string     // id
 	Address netip.Addr // IPv4
 	Ports   []uint16   // the only TCP ports to which it may open connections
+	// Published are the ports of the machine that its forwarder leads to the CNCI.
+	Published []MachinePort
+	Prefix    netip.Prefix // of the subnet; only a forwarder needs it
 }
 
 // id identifies the link's port, and cannot collide with an instance's id. It includes the address,

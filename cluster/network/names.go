@@ -43,7 +43,12 @@ func NodeNamespace(cluster, node string) string { return "ciao-" + cluster + "-"
 
 // CNCINamespace is the name of a CNCI's network namespace.
 func CNCINamespace(cluster, instance string) string {
-	return "ciao-" + cluster + "-cnci-" + short(instance)
+	return RouterNamespace(cluster, "cnci", instance)
+}
+
+// RouterNamespace is the name of the network namespace of a CNCI or a forwarder, as kind says.
+func RouterNamespace(cluster, kind, id string) string {
+	return "ciao-" + cluster + "-" + kind + "-" + short(id)
 }
 
 // WayOutBridge is the name of the bridge in a machine's namespace by which CNCIs leave that have no

@@ -60,6 +60,9 @@ const (
 	// The subnet's CNCI, which routes and so may send with any address. The other end is SubnetLink
 	// in the CNCI's namespace. MAC and Addresses are ignored, because they are the gateway's.
 	Gateway PortKind = "gateway"
+	// The forwarder of an ingress link, which sends with its clients' addresses. The other end is
+	// SubnetLink in the forwarder's namespace.
+	Forwarder PortKind = "forwarder"
 )
 
 // Port is an instance's connection to its subnet.
@@ -67,7 +70,7 @@ type Port struct {
 	Instance  string
 	Subnet    string
 	Kind      PortKind
-	Ingress   bool // a Veth whose other end is in the namespace of the ingress proxy
+	Ingress   bool // a Forwarder, or a Veth whose other end is in the ingress proxy's namespace
 	MAC       string
 	Addresses []netip.Addr
 	// Grouped marks an instance that started with security groups. It can send nothing unless
@@ -129,6 +132,8 @@ type CNCI struct {
 	Machines []netip.Addr
 	// Ingress are addresses whose TCP ports 80 and 443 tenants may reach, even if they are blocked.
 	Ingress []netip.Addr
+	// Forwarders are the addresses of the ingress links that forward published ports.
+	Forwarders []netip.Addr
 	// Mappings give hosts external addresses.
 	Mappings []Mapping
 	// Lent are the ranges of the underlay with instances' external addresses. Tenants may reach
@@ -168,6 +173,7 @@ type EndpointPort struct {
 	Port      uint16
 	UDP       bool // otherwise TCP
 	External  bool // it belongs to the external addresses
+	Ingress   bool // with External: it belongs to the ingress nodes instead
 }
 
 // CNCIFacts is what an agent has to know of its CNCI's network.

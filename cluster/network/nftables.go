@@ -41,6 +41,7 @@ const (
 const (
 	priorityRaw          = -300
 	priorityBridgeFilter = -200
+	priorityMangle       = -150
 	priorityFilter       = 0
 	priorityDestination  = -100
 	prioritySource       = 100
@@ -59,7 +60,7 @@ const (
 
 // portsTable lets a port send only with its own addresses. What is not in its sets does not pass,
 // so that a port may only be brought up when its elements are there, and forgetting one closes it.
-// Only the port of a CNCI needs none, because it routes, and runs nothing of a tenant.
+// Only the ports of CNCIs and forwarders need none, because they route, and run no tenant's code.
 // Nothing is delivered to the bridge itself: a node's namespace has its address on the underlay,
 // and the kernel would answer for it on every link (the weak host model, RFC 1122).
 func portsTable(allowed allowed) Table {

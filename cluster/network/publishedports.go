@@ -4,17 +4,12 @@ import (
 	"fmt"
 	"net/netip"
 	"strconv"
+
+	"github.com/ciaocloud/ciao/cluster"
 )
 
 // MachinePort is a port of the machine's own addresses.
-type MachinePort struct {
-	Number uint16
-	UDP    bool // otherwise TCP
-}
-
-func (p MachinePort) String() string {
-	return fmt.Sprintf("%d/%s", p.Number, EndpointPort{UDP: p.UDP}.protocol())
-}
+type MachinePort = cluster.MachinePort
 
 // MachinePorts are the ports of its own address that a CNCI forwards to hosts and services.
 func (c CNCI) MachinePorts() map[MachinePort]bool {
@@ -22,7 +17,7 @@ func (c CNCI) MachinePorts() map[MachinePort]bool {
 	add := func(published []EndpointPort) {
 		for _, port := range published {
 			if !port.External {
-				ports[MachinePort{port.Published, port.UDP}] = true
+				ports[MachinePort{Number: port.Published, UDP: port.UDP}] = true
 			}
 		}
 	}

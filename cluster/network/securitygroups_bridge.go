@@ -38,7 +38,7 @@ func filterPorts(table Table, wanted Node) Table {
 		return table
 	}
 	for _, port := range wanted.Ports {
-		if f := filters[port.Subnet]; f != nil && port.Kind != Gateway {
+		if f := filters[port.Subnet]; f != nil && port.Kind != Gateway && port.Kind != Forwarder {
 			f.addPort(port)
 		}
 	}

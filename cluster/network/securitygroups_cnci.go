@@ -13,13 +13,15 @@ import (
 // routedFilter builds the security groups of one of a CNCI's tables. They filter in the forward
 // hook, after DNAT and before SNAT.
 type routedFilter struct {
-	subnet Subnet
-	family string // ip or ip6
+	subnet    Subnet
+	family    string // ip or ip6
+	forwarded bool   // the table serves forwarders
 }
 
 // filterRouted adds the subnet's security groups to a CNCI's table, and nothing if it has none.
 func filterRouted(table Table, subnet Subnet) Table {
-	f, policy := routedFilter{subnet, table.ID.Family}, subnet.Policy
+	f, policy := routedFilter{subnet: subnet, family: table.ID.Family}, subnet.Policy
+	f.forwarded = slices.ContainsFunc(table.Sets, func(s Set) bool { return s.Name == forwardedSet })
 	if !policy.Restricts() || f.family == "ip6" && !subnet.Prefix6.IsValid() {
 		return table
 	}
@@ -59,6 +61,9 @@ func (f routedFilter) chains(d direction) (chains []Chain) {
 	for _, g := range d.restricting(f.subnet.Policy) {
 		chain := Chain{Name: d.name + "_" + groupLabel(g.Name)}
 		chain.Rules = d.allowRules(g, f.family, "accept", func(rule cluster.Rule) (string, bool) { return f.matchPeer(d, rule) })
+		if d.name == inbound.name && f.forwarded {
+			chain.Rules = append(chain.Rules, d.allowRules(g, f.family, "accept", f.matchForwarded)...)
+		}
 		chains = append(chains, chain)
 		rules = append(rules, Rule{"group", fmt.Sprintf(`%s %s @group_%s jump %s`, f.family, d.self, groupLabel(g.Name), chain.Name)})
 	}
@@ -81,8 +86,21 @@ func (f routedFilter) matchPeer(d direction, rule cluster.Rule) (match string, p
 	if prefix, isPrefix := rule.Prefix(); isPrefix {
 		return fmt.Sprintf("%s%s %s %s ", outside, f.family, d.peer, prefix), prefix.Addr().Is4() == (f.family == "ip")
 	}
+	if d.name == inbound.name && f.forwarded { // see matchForwarded
+		inside += fmt.Sprintf("ip saddr %s ", f.subnet.Prefix)
+	}
 	match, possible = map[string]string{cluster.PeerSubnet: inside, cluster.PeerOutside: outside, cluster.PeerAny: ""}[rule.Peer()]
 	return match, possible
+}
+
+// matchForwarded matches the outside clients of ports on the ingress nodes. They arrive by the
+// subnet's link, where only forwarders can send with foreign addresses.
+func (f routedFilter) matchForwarded(rule cluster.Rule) (match string, possible bool) {
+	match = fmt.Sprintf("ip saddr != %s ", f.subnet.Prefix)
+	if prefix, isPrefix := rule.Prefix(); isPrefix {
+		return fmt.Sprintf("%sip saddr %s ", match, prefix), prefix.Addr().Is4()
+	}
+	return match, rule.Peer() == cluster.PeerOutside
 }
 
 // confinedSet has all addresses that confined instances can send from, including link-local ones.

@@ -66,6 +66,10 @@ func DesiredNodeState(site Site, wanted Node) (Image, error) {
 			allowed.addGateway(subnets[port.Subnet], site.Address())
 			continue
 		}
+		if port.Kind == Forwarder {
+			image.addForwarder(site, port)
+			continue
+		}
 		image.addPort(site, port)
 		if subnets[port.Subnet].KnowsGroupsOf(port) {
 			allowed.add(port)
@@ -100,6 +104,9 @@ func DesiredCNCIState(site Site, wanted CNCI) (Image, error) {
 	checkPorts(&problems, wanted.Endpoints)
 	checkMappings(&problems, wanted)
 	checkServices(&problems, wanted)
+	for _, link := range wanted.Forwarders {
+		problems.AddIf(!link.Is4() || !wanted.Subnet.hosts(link), "forwarders", "%s is not an IPv4 host address of %s", link, wanted.Subnet.ID)
+	}
 	if err := problems.Err(); err != nil {
 		return Image{}, err
 	}
@@ -118,7 +125,7 @@ func DesiredCNCIState(site Site, wanted CNCI) (Image, error) {
 		image.Addresses[Address{SubnetLink, netip.PrefixFrom(s.Address, s.Address.BitLen())}] = true
 	}
 	views := wanted.Views()
-	image.addTable(filterRouted(redirectAliases(gatewayTable(wanted, site.Underlay), wanted.Subnet.Gateway, views), wanted.Subnet))
+	image.addTable(filterRouted(redirectAliases(wanted.withForwarders(gatewayTable(wanted, site.Underlay)), wanted.Subnet.Gateway, views), wanted.Subnet))
 	image.addTable(filterRouted(redirectAliases(gatewayTable6(wanted, site.Underlay6), wanted.Subnet.Gateway6, views), wanted.Subnet))
 	return image, nil
 }
@@ -314,7 +321,7 @@ func checkPort(problems *cluster.Problems, path string, port Port) {
 	switch port.Kind {
 	case Gateway:
 		return
-	case Veth, Tap:
+	case Veth, Tap, Forwarder:
 	default:
 		problems.Add(path+".kind", "%q is not veth, tap or gateway", port.Kind)
 	}

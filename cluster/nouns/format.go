@@ -55,7 +55,12 @@ func (r PortRange) Outside() string { return net.JoinHostPort(r.Host, numbers(r.
 // Inside returns the instance's ports and the protocol, such as 8000-8099/tcp.
 func (r PortRange) Inside() string { return numbers(r.Port, r.Count) + "/" + string(r.Protocol) }
 
-func (r PortRange) String() string { return r.Outside() + "->" + r.Inside() }
+func (r PortRange) String() string {
+	if r.PublicHost != "" {
+		return r.Outside() + "->" + r.Inside() + " (also public at " + r.PublicHost + ")"
+	}
+	return r.Outside() + "->" + r.Inside()
+}
 
 // PortRanges merges consecutive ports.
 func PortRanges(ports []api.PublishedPort) (ranges []PortRange) {

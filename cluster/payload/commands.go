@@ -220,6 +220,8 @@ type CNCI struct {
 	Ingress []netip.Addr `cbor:"120,keyasint,omitempty"`
 	// the security groups; nil if no endpoint is in one
 	Policy *Policy `cbor:"121,keyasint,omitempty"`
+	// addresses of the ingress links, if a service has ports on the ingress nodes
+	Forwarders []netip.Addr `cbor:"122,keyasint,omitempty"`
 }
 
 // Mapping gives an endpoint or a service an external address.
@@ -247,6 +249,9 @@ type EndpointPort struct {
 	Port      uint16 `cbor:"2,keyasint"`
 	UDP       bool   `cbor:"3,keyasint,omitempty"` // otherwise TCP
 	External  bool   `cbor:"4,keyasint,omitempty"` // it belongs to the external addresses
+	// It belongs to the ingress nodes instead. External is set too, so that an older CNCI does not
+	// publish it on its own machine.
+	Ingress bool `cbor:"5,keyasint,omitempty"`
 }
 
 // Certificate answers a CertificateRequest (controller → agent, netagent).

@@ -31,6 +31,9 @@ const (
 
 func TestMain(m *testing.M) {
 	if os.Args[0] == "/"+appProgram {
+		if os.Args[len(os.Args)-1] == "whoami" {
+			log.Fatal(serveWhoami())
+		}
 		log.Fatal(serveApp())
 	}
 	m.Run()

@@ -83,7 +83,7 @@ func Subnet(s cluster.Subnet, cnci cluster.Instance, now time.Time) *cluster.Con
 	case f != nil:
 		return concern(cluster.Warning, cluster.CauseImpaired, "its CNCI is impaired", cnci.Reason, cnci.Changed, next)
 	case cnci.ID == s.StandIn:
-		return concern(cluster.Warning, cluster.CauseStandIn, "a stand-in has replaced its CNCI, so its published ports have another address", "", cnci.Created, next)
+		return concern(cluster.Warning, cluster.CauseStandIn, "a stand-in has replaced its CNCI, so the CNCI's published ports have another address", "", cnci.Created, next)
 	}
 	return nil
 }

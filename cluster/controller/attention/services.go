@@ -76,6 +76,16 @@ func Service(s cluster.Service, m Members, blocker Blocker, now time.Time) *clus
 	return nil
 }
 
+// Unpublished is the concern of a service with a port that an ingress node does not publish. open
+// counts the endpoints that work.
+func Unpublished(s cluster.Service, open int, problem string) *cluster.Concern {
+	next := step("Follow the remedy, then check its ports", "show", "service", s.Name)
+	if open == 0 {
+		return concern(cluster.Error, cluster.CauseNoIngress, "its ports are not published on the ingress", problem, s.Current.Created, next)
+	}
+	return concern(cluster.Warning, cluster.CauseNoIngress, "a port is not published on every ingress node", problem, s.Current.Created, next)
+}
+
 // rollout names a service's latest change.
 func rollout(s cluster.Service) string {
 	switch {

@@ -113,6 +113,8 @@ func checkRecipe(r store.Reader, tenant string, spec cluster.JobSpec, recipe clu
 			}
 		}
 	}
+	problems.AddIf(slices.ContainsFunc(recipe.Spec.Ports, cluster.PortSpec.OnIngress), "workload",
+		"only a service can publish ports on the ingress nodes; publish those of %s at the CNCI", recipe.Name)
 	problems.AddIf(together && slices.ContainsFunc(recipe.Spec.Ports, cluster.PortSpec.Named), "parallel",
 		"must be 1, because a published port of %s can be forwarded to one instance at a time", recipe.Name)
 	return problems.Err()

@@ -147,6 +147,8 @@ func portText(p cluster.PortSpec) string {
 	}
 	if p.Address == cluster.AtExternalIP {
 		text += " at its external IPs"
+	} else if p.OnIngress() {
+		text += " on every ingress node"
 	}
 	return text
 }

@@ -238,7 +238,7 @@ func preferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []net
 		return slices.Contains(request.Avoid, n.ID)
 	})
 	const balancing = cluster.FeatureHealthCommand // of the same release
-	for _, feature := range []cluster.Feature{balancing, cluster.FeatureAliases, cluster.FeatureHealthHeaders, cluster.FeatureSecurityGroups} {
+	for _, feature := range []cluster.Feature{balancing, cluster.FeatureAliases, cluster.FeatureHealthHeaders, cluster.FeatureSecurityGroups, cluster.FeatureIngressPorts} {
 		able := slices.DeleteFunc(slices.Clone(nodes), func(n cluster.Node) bool { return !slices.Contains(n.Features, feature) })
 		if len(able) == 0 {
 			continue

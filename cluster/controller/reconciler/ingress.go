@@ -8,12 +8,26 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/balance"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // links reports whether a node's ingress proxy has a link into the subnet.
 func (n *network) links(node string) bool {
 	return slices.ContainsFunc(n.subnet.Links, func(l cluster.IngressLink) bool { return l.Node == node })
+}
+
+// forwarders returns the addresses of the subnet's links, if it has ports on the ingress nodes.
+func (n *network) forwarders() (addresses []netip.Addr) {
+	for _, s := range n.balancer.services {
+		if slices.ContainsFunc(s.Ports, func(p payload.EndpointPort) bool { return p.Ingress }) {
+			for _, link := range n.subnet.Links {
+				addresses = append(addresses, link.Address)
+			}
+			break
+		}
+	}
+	return addresses
 }
 
 // withLinks adds the nodes of the subnet's links to its other sites.

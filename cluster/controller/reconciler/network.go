@@ -196,7 +196,7 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 		Prefix: n.subnet.Prefix, Gateway: n.subnet.Gateway,
 		Prefix6: n.subnet.Prefix6, Gateway6: n.subnet.Gateway6, Domain: domain,
 		Probes: n.doubtDead(n.probes.list()), ProbeEpoch: n.probes.epoch,
-		Mappings: n.mappings(), Lent: lent, Services: n.balancer.list(), Projects: n.projects.list(),
+		Mappings: n.mappings(), Lent: lent, Services: n.balancer.list(), Projects: n.projects.list(), Forwarders: n.forwarders(),
 	}
 	taken := map[payload.Unpublished]bool{}
 	for _, id := range slices.Sorted(maps.Keys(n.endpoints)) {
@@ -220,6 +220,7 @@ func (w *wanted) equal(o *wanted) bool {
 	return o != nil && w.body.Standby == o.body.Standby && sameProbes(w.body, o.body) && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
 		slices.Equal(w.body.Mappings, o.body.Mappings) && slices.Equal(w.body.Lent, o.body.Lent) && slices.Equal(w.body.Machines, o.body.Machines) &&
 		slices.EqualFunc(w.body.Services, o.body.Services, payload.Service.Equal) && slices.EqualFunc(w.body.Projects, o.body.Projects, payload.Project.Equal) &&
+		slices.Equal(w.body.Forwarders, o.body.Forwarders) &&
 		slices.Equal(w.body.Ingress, o.body.Ingress) && w.body.Policy.Equal(o.body.Policy) && w.policy.sameRules(o.policy) &&
 		slices.EqualFunc(w.body.Endpoints, o.body.Endpoints, func(a, b payload.Endpoint) bool { return slices.Equal(a.Ports, b.Ports) })
 }

@@ -85,8 +85,12 @@ func (r *Reconciler) pathsOf(view store.Reader, n *network) *paths {
 	for id, node := range n.at {
 		add(n.endpoints[id].MAC, node)
 	}
+	forwards := len(n.forwarders()) > 0
 	for _, link := range n.subnet.Links {
 		add(cluster.HardwareAddress(link.Address), link.Node)
+		if forwards {
+			add(cluster.ForwarderMAC(link.Address), link.Node)
+		}
 	}
 	add(cluster.HardwareAddress(n.subnet.Gateway), n.cnci.Node)
 	slices.SortFunc(next.Neighbours, func(a, b payload.Neighbour) int { return cmp.Compare(a.MAC, b.MAC) })

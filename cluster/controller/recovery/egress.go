@@ -48,7 +48,7 @@ func portConflicts(r store.Reader) (conflicts []string) {
 		var conflict string
 		for _, p := range ports {
 			switch port := (payload.Unpublished{Port: p.Published, UDP: p.UDP}); {
-			case p.External:
+			case p.External && !p.Ingress:
 			case owners[port] == "":
 				owners[port] = what
 			case conflict == "":

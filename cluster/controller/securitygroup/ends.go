@@ -135,6 +135,14 @@ func forwarded(r store.Reader, tenant string, address netip.Addr, protocol clust
 		}
 		return port, external // an external IP forwards all other ports unchanged
 	}
+	for s := range state.Services.By(r, state.ByTenant, tenant) {
+		open, _ := state.LocateIngressPorts(r, s)
+		for _, p := range open {
+			if p.Address == address && protocol != cluster.ICMP && p.Published == port && p.UDP == (protocol == cluster.UDP) {
+				return partyOfService(r, s), p.Port, true
+			}
+		}
+	}
 	ip, _ := state.ExternalIPs.Find(r, tenant, address.String())
 	subnets := map[string]netip.Prefix{} // whose CNCI has the address
 	for subnet := range state.Subnets.By(r, state.ByTenant, tenant) {

@@ -228,6 +228,7 @@ func create(tx store.Tx, site state.Site, s cluster.Service, losses []loss, requ
 		return Result{}, err
 	}
 	err = cmp.Or(
+		site.CheckIngressPorts(tx, s),
 		state.ClaimServicePorts(tx, s, site.SharedPorts),
 		site.CheckServiceFits(tx, s, eventualNumbers(tx, s)),
 		state.PutEvent(tx, eventOf(s, cluster.Info, "ServiceCreated", "was created with a count of %d.", s.Spec.Count)))
@@ -290,7 +291,7 @@ func saveWith(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Serv
 		}
 	}
 	if !slices.Equal(s.Current.Spec.Ports, old.Current.Spec.Ports) {
-		if err := state.ClaimServicePorts(tx, *s, site.SharedPorts); err != nil {
+		if err := cmp.Or(site.CheckIngressPorts(tx, *s), state.ClaimServicePorts(tx, *s, site.SharedPorts)); err != nil {
 			return 0, nil, err
 		}
 	}

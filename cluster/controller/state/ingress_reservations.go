@@ -8,9 +8,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// linksFor is the number of the ingress's links that a service's routes need in its subnet.
+// linksFor is the number of the ingress's links that a service needs in its subnet.
 func linksFor(r store.Reader, s cluster.Service) int {
-	if !slices.ContainsFunc(s.Spec.Routes, func(route cluster.Route) bool { return route.Redirect == "" }) {
+	if len(IngressPortsOf(&s)) == 0 && !slices.ContainsFunc(s.Spec.Routes, func(route cluster.Route) bool { return route.Redirect == "" }) {
 		return 0
 	}
 	settings, _ := Ingress.Get(r, IngressKey)

@@ -111,7 +111,8 @@ func appendPorts(ports []payload.EndpointPort, p cluster.PortSpec) []payload.End
 			Published: uint16(p.Published + n),
 			Port:      uint16(p.Port + n),
 			UDP:       p.Protocol == cluster.UDP,
-			External:  p.Address == cluster.AtExternalIP,
+			External:  p.Address == cluster.AtExternalIP || p.OnIngress(),
+			Ingress:   p.OnIngress(),
 		})
 	}
 	return ports
@@ -122,6 +123,9 @@ func appendPorts(ports []payload.EndpointPort, p cluster.PortSpec) []payload.End
 // row.
 func ClaimPorts(tx store.Tx, template cluster.Instance, segments []cluster.BatchSegment, onMachines bool) error {
 	claim := instancePorts(template)
+	if slices.ContainsFunc(claim.ports, cluster.PortSpec.OnIngress) {
+		return fmt.Errorf("%w: only a service can publish ports on the ingress nodes; run the workload as a service, or publish them at the CNCI", cluster.ErrInvalid)
+	}
 	count := 0
 	for _, segment := range segments {
 		count += segment.Range.Len()
@@ -140,7 +144,7 @@ func ClaimPorts(tx store.Tx, template cluster.Instance, segments []cluster.Batch
 // ClaimPorts. Call it whenever the ports change, before or after the service is stored. The same
 // transaction must write the tenant's usage row.
 func ClaimServicePorts(tx store.Tx, service cluster.Service, onMachines bool) error {
-	return servicePorts(service).take(tx, service.Subnet, onMachines)
+	return cmp.Or(checkIngressShare(tx, service), servicePorts(service).take(tx, service.Subnet, onMachines))
 }
 
 // portOwner is an instance or a service with the ports that it has at the CNCI.

@@ -127,6 +127,8 @@ var migrations = []store.Migration{
 	// It adds the table encryption, and the keys of nodes. An older controller would send them no
 	// peers.
 	{Number: 19, Name: "mesh", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds ports on the ingress nodes, which an older controller would publish at the CNCI.
+	{Number: 20, Name: "ingress ports", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -162,6 +162,9 @@ func (s Survey) service(row cluster.Service, g *group) *cluster.Concern {
 	if c := attention.Service(row, s.members(g), blocker, s.Now); c != nil {
 		return c
 	}
+	if open, problem := state.LocateIngressPorts(s.Store, row); problem != "" && row.Spec.Count > 0 {
+		return attention.Unpublished(row, len(open), problem)
+	}
 	return s.crowding(row, g)
 }
 

@@ -5,14 +5,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 )
 
-// reportRoutes reports the routes of the services that up has started. A one-off container does
-// not wait for those of its dependencies.
+// reportRoutes reports the routes of the services that up has started, and their ports that the
+// ingress does not publish. A one-off container does not wait for the routes of its dependencies.
 func (u *upRun) reportRoutes(ctx context.Context, now *Project) error {
+	for _, s := range where(now.Services, u.starts) {
+		if c := s.Attention; c != nil && c.Cause == cluster.CauseNoIngress {
+			u.before.note("%s: %s: %s", composeName(s), c.Summary, c.Detail)
+		}
+	}
 	routed := where(now.Services, func(s api.Service) bool { return u.task == nil && u.starts(s) && len(s.Routes) > 0 })
 	patience := deploy.RoutePatience(true, u.Timeout)
 	return deploy.ReportRoutes(ctx, u.client, namesOf(routed, serviceName), patience, u.before.Observer)

@@ -32,6 +32,8 @@ import (
 type Config struct {
 	Network   kernel.Ingress
 	Directory string // for the saved state and the proxy's log; it exists only while enabled
+	// Forwarders publish ports on the node; nil without shared egress.
+	Forwarders *kernel.Forwarders
 
 	// Program is started with Arguments, which begin with its name, and must call RunProxy.
 	Program     string
@@ -42,7 +44,7 @@ type Config struct {
 	// MemoryMiB is the proxy's memory limit; zero is unlimited.
 	MemoryMiB int64
 
-	// Opened, which may be nil, is called after the result of Listening has changed.
+	// Opened, which may be nil, is called after the result of Listening or Forwarding has changed.
 	Opened func(context.Context)
 
 	TimeScale float64    // multiplies deadlines; default 1
@@ -65,9 +67,10 @@ type connectFunc = func(ctx context.Context, enabled bool, ports []network.Port)
 
 // Host implements launcher.Ingress. Make it with New.
 type Host struct {
-	config    Config
-	wake      signal // of Run
-	listening atomic.Bool
+	config     Config
+	wake       signal // of Run
+	listening  atomic.Bool
+	forwarding atomic.Bool
 
 	// Only Run's goroutine uses these.
 	exists    bool // there may be something to remove
@@ -88,10 +91,11 @@ type Host struct {
 
 // outcome is the result of Run's latest pass.
 type outcome struct {
-	version    uint64 // the newest state whose links work, or have a problem
-	needsProxy bool   // in that state
-	problem    string
-	subnets    map[string]string
+	version     uint64 // the newest state whose links work, or have a problem
+	needsProxy  bool   // in that state
+	problem     string
+	subnets     map[string]string
+	unpublished map[string]string
 }
 
 // New changes nothing on the machine.
@@ -109,6 +113,9 @@ func New(config Config) *Host {
 
 // Listening reports whether the ingress has bound its ports, which the firewall should then open.
 func (h *Host) Listening() bool { return h.listening.Load() }
+
+// Forwarding reports whether the node has had ports to publish, which need the shared way out.
+func (h *Host) Forwarding() bool { return h.forwarding.Load() }
 
 // Restore implements launcher.Ingress.
 func (h *Host) Restore() (enabled bool, ports []network.Port) {
@@ -165,9 +172,15 @@ func (h *Host) pass(ctx context.Context) time.Duration {
 	h.saved.keep(state)
 	result.problem = h.listeners.open(ctx, h.proxies)
 	h.setListening(ctx, result.problem == "")
+	for _, site := range state.Sites {
+		if len(site.Ports) > 0 && !h.forwarding.Swap(true) && h.config.Opened != nil {
+			h.config.Opened(ctx)
+		}
+	}
 
 	var settled bool
 	result.subnets, settled = h.links.converge(ctx, state, h.proxies.drained())
+	result.unpublished = h.links.unpublished
 	needed := len(state.Sites) > 0 || state.Settings.WebHost != "" || len(state.Settings.Challenges) > 0
 	h.proxies.offer(state, told)
 	h.listeners.refuse(!needed)

@@ -29,6 +29,8 @@ type links struct {
 	retry   bool                 // connect must be called again
 	pause   time.Duration        // between attempts
 	next    time.Time            // of the next attempt or check
+
+	unpublished map[string]string // as in routing.Status
 }
 
 // opening is a port that a link may connect to. Port zero stands for the link itself.
@@ -74,7 +76,11 @@ func (l *links) wanted(state routing.State, drained uint64) []network.IngressLin
 	var all []network.IngressLink
 	for _, o := range slices.SortedFunc(maps.Keys(l.open), compareOpenings) {
 		if o.port == 0 {
-			all = append(all, network.IngressLink{Subnet: o.subnet, Address: o.address})
+			link := network.IngressLink{Subnet: o.subnet, Address: o.address}
+			if site := state.Sites[o.subnet]; site.Address.Addr() == o.address {
+				link.Published, link.Prefix = site.Ports, site.Address.Masked()
+			}
+			all = append(all, link)
 		} else if last := len(all) - 1; last >= 0 && all[last].Subnet == o.subnet && all[last].Address == o.address {
 			all[last].Ports = append(all[last].Ports, o.port)
 		}
@@ -110,6 +116,9 @@ func openingsOf(state routing.State) map[opening]retirement {
 func portsOf(links []network.IngressLink) (ports []network.Port) {
 	for _, link := range links {
 		ports = append(ports, link.Port())
+		if len(link.Published) > 0 {
+			ports = append(ports, link.ForwarderPort())
+		}
 	}
 	return ports
 }
@@ -164,9 +173,13 @@ func (l *links) apply(ctx context.Context, wanted []network.IngressLink) {
 		}
 	}
 	l.applied, l.working, l.missing, l.reason = wanted, working, missing, cmp.Or(failure, err)
+	l.unpublished = l.config.Forwarders.Apply(ctx, wanted)
 	l.retry = l.reason != nil || len(missing) > 0
 	if l.retry {
 		l.pause = min(max(2*l.pause, quickTick/2), l.config.scaled(tick))
+		l.next = time.Now().Add(l.pause)
+	} else if len(l.unpublished) > 0 { // a CNCI may be about to release the port
+		l.pause = min(max(2*l.pause, quickTick), l.config.scaled(checkEvery))
 		l.next = time.Now().Add(l.pause)
 	} else {
 		l.pause, l.next = 0, time.Now().Add(l.config.scaled(checkEvery))
@@ -178,5 +191,6 @@ func (l *links) disconnect(ctx context.Context) error {
 	*l = links{config: l.config, connect: l.connect}
 	ctx, cancel := context.WithTimeout(ctx, l.config.patient(removeWait))
 	defer cancel()
+	l.config.Forwarders.Apply(ctx, nil)
 	return l.connect(ctx, false, nil)
 }

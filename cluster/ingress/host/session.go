@@ -160,6 +160,7 @@ func (h *Host) status(s *session) routing.Status {
 		Busy:           busy,
 		Problem:        h.outcome.problem,
 		Subnets:        h.outcome.subnets,
+		Unpublished:    h.outcome.unpublished,
 		HoldsAddress:   h.address.held,
 		AddressProblem: h.address.problem,
 		WebProblem:     h.proxies.webProblem(),

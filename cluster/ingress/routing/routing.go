@@ -58,6 +58,8 @@ type Site struct {
 	Authorizers []Route `json:"authorizers,omitempty"`
 	// the hashes of passwords, by the name of their secret and by user
 	Passwords map[string]map[string]string `json:"passwords,omitempty"`
+	// Ports are published on the node. The kernel forwards them, not the proxy.
+	Ports []cluster.MachinePort `json:"ports,omitempty"`
 }
 
 // Route is a cluster.Route with its defaults. No two routes of a state have the same host and path,
@@ -231,6 +233,7 @@ type Status struct {
 	AddressProblem string                             `json:"address_problem,omitempty"`
 	WebProblem     string                             `json:"web_problem,omitempty"`
 	Failing        map[string]cluster.FailingRequests `json:"failing,omitempty"`
+	Unpublished    map[string]string                  `json:"unpublished,omitempty"`
 }
 
 // The leader sends an empty update, and the launcher answers it, at least every Heartbeat. Either

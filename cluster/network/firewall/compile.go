@@ -12,7 +12,7 @@ import (
 // Compile turns a rule in nft's syntax into the kernel's expressions. It supports the known fields
 // (compared with a value, a wildcard name, a prefix, a range of ports or a set), concatenations
 // with a set, and the statements counter, accept, drop, reject, jump, goto, vmap, masquerade, dnat,
-// snat, notrack, add, update and tcp option maxseg size set.
+// snat, notrack, add, update, mark set and tcp option maxseg size set.
 // family is bridge, ip or ip6.
 func Compile(family, text string) ([]expr.Any, error) {
 	c := compiler{family: family, words: strings.Fields(text)}
@@ -34,6 +34,9 @@ type compiler struct {
 }
 
 func (c *compiler) next() error {
+	if len(c.words) > 1 && c.words[1] == "mark" && (c.words[0] == "ct" || c.words[0] == "meta") {
+		return c.mark()
+	}
 	switch word := c.words[0]; word {
 	case "counter":
 		c.emit(&expr.Counter{})
@@ -80,6 +83,23 @@ func (c *compiler) clamp() error {
 	c.words = nil
 	c.emit(&expr.Immediate{Register: register, Data: size},
 		&expr.Exthdr{SourceRegister: register, Type: maxSegmentSize, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt})
+	return nil
+}
+
+// mark compiles ct mark set NUMBER and meta mark set ct mark.
+func (c *compiler) mark() error {
+	statement := strings.Join(c.words, " ")
+	c.words = nil
+	if statement == "meta mark set ct mark" {
+		c.emit(&expr.Ct{Key: expr.CtKeyMARK, Register: register}, &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: register})
+		return nil
+	}
+	var mark uint32
+	if _, err := fmt.Sscanf(statement+"\n", "ct mark set %v\n", &mark); err != nil {
+		return fmt.Errorf("the rule must end with ct mark set NUMBER, or meta mark set ct mark: %w", err)
+	}
+	c.emit(&expr.Immediate{Register: register, Data: binaryutil.NativeEndian.PutUint32(mark)},
+		&expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: register})
 	return nil
 }
 

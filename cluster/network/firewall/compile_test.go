@@ -73,6 +73,8 @@ var rules = map[string][]string{
 		`tcp dport 80 dnat to numgen random mod 2 offset 4096 map @backends : 8080`,
 		`ct status dnat ip protocol tcp counter reject with tcp reset`,
 		`ct status dnat counter reject`,
+		`ip daddr != 172.16.0.0/24 meta mark set ct mark`,
+		`ip daddr 172.16.0.253 ct mark set 0x000100fd`,
 		`iifname "underlay" ip saddr 198.51.100.1 tcp sport 8888 accept`,
 		`ip saddr 198.51.100.0/24 oifname != "ciaovlan" masquerade`,
 		`iifname "ciaovlan" ip saddr 198.51.100.0/24 masquerade`,

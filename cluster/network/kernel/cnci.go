@@ -74,6 +74,8 @@ type openedCNCI struct {
 	services  []network.Service  // likewise
 	ingress   []netip.Addr       // those of the ingress's addresses that its own machine has
 
+	noForwarders bool // it is known to have no routes to any
+
 	aliases      *dhcp.AliasServer
 	aliasClients map[netip.Addr]bool // whose DNS flows are redirected; nil is not known
 }
@@ -193,6 +195,9 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	// after its filter is there
 	if err := c.opened.space.links.LinkSetUp(link); err != nil {
 		return facts, network.Unavailable("bring the link to the subnet up", err)
+	}
+	if err := c.routeToForwarders(link, wanted); err != nil {
+		return facts, network.Unavailable("route replies to the ingress nodes", err)
 	}
 	if err := c.opened.space.endConnectionsOfGone(c.opened.hosts, wanted.Endpoints); err != nil {
 		return facts, err

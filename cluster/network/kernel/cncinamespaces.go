@@ -11,7 +11,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -38,13 +37,13 @@ type SpacesConfig struct {
 // from many goroutines, but for one CNCI only one at a time.
 type Spaces struct {
 	config SpacesConfig
-	mu     sync.Mutex // guards the choice of addresses on the way out
+	kind   string // in names and marks: cnci, or forwarder
 }
 
 // NewSpaces does not touch the kernel.
 func NewSpaces(config SpacesConfig) *Spaces {
 	config.Log = cmp.Or(config.Log, slog.New(slog.DiscardHandler))
-	return &Spaces{config: config}
+	return &Spaces{config: config, kind: "cnci"}
 }
 
 // Create makes the namespace of a CNCI with a link to the underlay, or completes the one that the
@@ -59,7 +58,7 @@ func (s *Spaces) create(instance string) error {
 		return err
 	}
 	defer host.Close()
-	namespace, err := markedNamespace(network.CNCINamespace(s.config.Cluster, instance), s.marks(instance)...)
+	namespace, err := s.open(instance)
 	if err != nil {
 		return err
 	}
@@ -74,7 +73,7 @@ func (s *Spaces) create(instance string) error {
 // namespace with all its links. A namespace that does not exist, or belongs to another node, counts
 // as removed.
 func (s *Spaces) Remove(ctx context.Context, instance string) error {
-	name := network.CNCINamespace(s.config.Cluster, instance)
+	name := s.name(instance)
 	err := endNamespace(name, s.marks(instance), func(namespace *os.File) error {
 		if err := endProcesses(ctx, namespace); err != nil {
 			return err
@@ -112,7 +111,7 @@ func (s *Spaces) Signal(instance string, number unix.Signal) error {
 
 // Path is the path of the CNCI's namespace, which may not exist.
 func (s *Spaces) Path(instance string) string {
-	return netns.Path(network.CNCINamespace(s.config.Cluster, instance))
+	return netns.Path(s.name(instance))
 }
 
 // List lists the CNCIs of this node that have a namespace.
@@ -123,7 +122,7 @@ func (s *Spaces) List(ctx context.Context) ([]string, error) {
 	}
 	var found []string
 	for _, entry := range entries {
-		if !strings.HasPrefix(entry.Name(), "ciao-"+s.config.Cluster+"-cnci-") {
+		if !strings.HasPrefix(entry.Name(), "ciao-"+s.config.Cluster+"-"+s.kind+"-") {
 			continue
 		}
 		namespace, err := netns.Open(netns.Path(entry.Name()))
@@ -135,7 +134,7 @@ func (s *Spaces) List(ctx context.Context) ([]string, error) {
 		if err != nil || len(marks) != 2 {
 			continue
 		}
-		instance, ok := strings.CutPrefix(marks[1], network.Mark(s.config.Cluster, "cnci", ""))
+		instance, ok := strings.CutPrefix(marks[1], network.Mark(s.config.Cluster, s.kind, ""))
 		if ok && slices.Equal(marks, s.marks(instance)) {
 			found = append(found, instance)
 		}
@@ -144,10 +143,14 @@ func (s *Spaces) List(ctx context.Context) ([]string, error) {
 }
 
 func (s *Spaces) marks(instance string) []string {
-	return cnciMarks(s.config.Cluster, s.config.Node, instance)
+	return []string{network.Mark(s.config.Cluster, "node", s.config.Node), network.Mark(s.config.Cluster, s.kind, instance)}
 }
 
-// cnciMarks say to whom the namespace of a CNCI belongs, and what for.
-func cnciMarks(cluster, node, instance string) []string {
-	return []string{network.Mark(cluster, "node", node), network.Mark(cluster, "cnci", instance)}
+func (s *Spaces) name(instance string) string {
+	return network.RouterNamespace(s.config.Cluster, s.kind, instance)
+}
+
+// open opens a namespace, and makes it if necessary.
+func (s *Spaces) open(instance string) (*os.File, error) {
+	return markedNamespace(s.name(instance), s.marks(instance)...)
 }

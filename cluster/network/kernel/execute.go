@@ -204,7 +204,7 @@ type far struct {
 // openFar opens the namespace of a veth's other end. It makes that of a CNCI, so that the CNCI is
 // connected from the beginning.
 func (e *executor) openFar(peer network.Peer) (far, error) {
-	if peer.CNCI == "" && !peer.Ingress {
+	if peer.CNCI == "" && peer.Forwarder == "" && !peer.Ingress {
 		if e.engine == nil {
 			return far{}, fmt.Errorf("this node has no engine for containers: %w", cluster.ErrInvalid)
 		}
@@ -213,6 +213,8 @@ func (e *executor) openFar(peer network.Peer) (far, error) {
 	open := func() (*os.File, error) { return e.cnci(peer.CNCI) }
 	if peer.Ingress {
 		open = e.ingress
+	} else if peer.Forwarder != "" {
+		open = func() (*os.File, error) { return e.forwarder(peer.Forwarder) }
 	}
 	namespace, err := open()
 	if err != nil {

@@ -163,24 +163,17 @@ func raiseEnd(namespace *os.File, handle *netlink.Handle, end netlink.Link, addr
 		return nil
 	}
 	name := end.Attrs().Name
-	err := netns.Inside(namespace, func() error {
-		for name, value := range map[string]string{
-			// An instance may have the address of the link into another subnet.
-			"ipv4/conf/" + name + "/accept_local": "1",
-			"ipv4/conf/" + name + "/arp_ignore":   "1",
-			"ipv4/conf/" + name + "/rp_filter":    "0",
-			"ipv4/conf/all/rp_filter":             "0",
-			"ipv4/conf/" + name + "/forwarding":   "0",
-			"ipv6/conf/" + name + "/disable_ipv6": "1",
-			"ipv4/tcp_no_metrics_save":            "1", // TCP metrics are cached by address, and tenants' addresses overlap
-			"ipv4/tcp_tw_reuse":                   "1",
-			"ipv4/ip_local_port_range":            "1024 65535",
-		} {
-			if err := os.WriteFile("/proc/sys/net/"+name, []byte(value), 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
-		return nil
+	err := writeSettings(namespace, map[string]string{
+		// An instance may have the address of the link into another subnet.
+		"ipv4/conf/" + name + "/accept_local": "1",
+		"ipv4/conf/" + name + "/arp_ignore":   "1",
+		"ipv4/conf/" + name + "/rp_filter":    "0",
+		"ipv4/conf/all/rp_filter":             "0",
+		"ipv4/conf/" + name + "/forwarding":   "0",
+		"ipv6/conf/" + name + "/disable_ipv6": "1",
+		"ipv4/tcp_no_metrics_save":            "1", // TCP metrics are cached by address, and tenants' addresses overlap
+		"ipv4/tcp_tw_reuse":                   "1",
+		"ipv4/ip_local_port_range":            "1024 65535",
 	})
 	if err == nil {
 		err = handle.AddrReplace(end, &netlink.Addr{IPNet: prefixNet(netip.PrefixFrom(address, 32))})
@@ -192,7 +185,7 @@ func raiseEnd(namespace *os.File, handle *netlink.Handle, end netlink.Link, addr
 }
 
 // Remove ends the node's proxies, and removes their namespace, links, filter and root directory,
-// and the floating address.
+// the forwarders and the floating address.
 func (i Ingress) Remove(ctx context.Context) error {
 	i.node.ingress.Lock()
 	defer i.node.ingress.Unlock()
@@ -205,7 +198,7 @@ func (i Ingress) Remove(ctx context.Context) error {
 	if err == nil { // even without a namespace, because a web daemon may have created the directory
 		i.removeRoot()
 	}
-	return cluster.Wrap(err, "remove the ingress")
+	return cluster.Wrap(errors.Join(err, i.Forwarders(nil).prune(ctx, nil)), "remove the ingress")
 }
 
 // localIngress returns the addresses of the ingress that the CNCI's own machine has. The floating

@@ -131,7 +131,7 @@ func TestMachinesWithOneAddress(t *testing.T) {
 		}
 		want := []network.Unpublished{
 			{Port: network.MachinePort{Number: 8443}, Problem: "a program of the machine uses it"},
-			{Port: network.MachinePort{Number: reservedPort}, Problem: "the machine's controller needs it"},
+			{Port: network.MachinePort{Number: reservedPort}, Problem: "a daemon of the machine needs it"},
 		}
 		if diff := cmp.Diff(want, facts.Unpublished); diff != "" {
 			t.Errorf("not published (-want +got):\n%s", diff)

@@ -28,6 +28,8 @@ type space struct {
 	cnci func(instance string) (*os.File, error)
 	// ingress does the same for the ingress proxy
 	ingress func() (*os.File, error)
+	// forwarder does the same for a forwarder
+	forwarder func(id string) (*os.File, error)
 	// where the tunnels end if the node uses the machine's own address; else nil
 	machine *machineSpace
 }

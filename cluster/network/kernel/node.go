@@ -170,10 +170,9 @@ func (n *Node) openNamespace() (*openedNode, error) {
 	if err != nil {
 		return nil, errors.Join(err, namespace.Close(), engine.Close())
 	}
-	space.cnci = func(instance string) (*os.File, error) {
-		return markedNamespace(network.CNCINamespace(n.config.Cluster, instance), cnciMarks(n.config.Cluster, n.config.Node, instance)...)
-	}
+	space.cnci = NewSpaces(SpacesConfig{Cluster: n.config.Cluster, Node: n.config.Node}).open
 	space.ingress = n.Ingress().Namespace
+	space.forwarder = n.Ingress().forwarderSpaces().open
 	opened := &openedNode{namespace: namespace, engine: engine, space: space, converger: network.NewConverger(space)}
 	if !n.config.Machine {
 		opened.place = &underlay{namespace: namespace, links: space.links, static: n.config.Address, log: n.config.Log}

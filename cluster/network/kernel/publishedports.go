@@ -11,6 +11,9 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
@@ -30,6 +33,7 @@ type publisher struct {
 // apply publishes the ports at the CNCI's address on the way out. It returns those that it could
 // not bind. It also lists the addresses of the ingress for the machine's own rules.
 func (p *publisher) apply(ports map[network.MachinePort]bool, to netip.Addr, ingress ...netip.Addr) (refused []network.Unpublished, err error) {
+	changed := map[uint16]bool{} // UDP ports: whether they are new, or else withdrawn
 	for _, port := range slices.SortedFunc(maps.Keys(ports), func(a, b network.MachinePort) int { return int(a.Number) - int(b.Number) }) {
 		if p.held[port] != nil {
 			continue
@@ -39,11 +43,15 @@ func (p *publisher) apply(ports map[network.MachinePort]bool, to netip.Addr, ing
 			refused = append(refused, network.Unpublished{Port: port, Problem: explain(err)})
 			continue
 		}
-		p.held[port] = held
+		if p.held[port] = held; port.UDP {
+			changed[port.Number] = true
+		}
 	}
 	led := map[network.MachinePort]bool{}
 	for port := range p.held {
-		led[port] = ports[port]
+		if led[port] = ports[port]; port.UDP && !led[port] {
+			changed[port.Number] = false
+		}
 	}
 	maps.DeleteFunc(led, func(_ network.MachinePort, wanted bool) bool { return !wanted })
 	table := network.PublishedPorts(p.table, led, to)
@@ -59,7 +67,25 @@ func (p *publisher) apply(ports map[network.MachinePort]bool, to netip.Addr, ing
 		}
 		return !led[port]
 	})
-	return refused, nil
+	return refused, p.forgetFlows(changed, to)
+}
+
+// forgetFlows deletes the UDP flows to changed ports that have a former destination. They would
+// keep it for as long as their clients send.
+func (p *publisher) forgetFlows(changed map[uint16]bool, now netip.Addr) error {
+	if len(changed) == 0 {
+		return nil
+	}
+	machine, err := openSpace(p.machine, nil)
+	if err != nil {
+		return err
+	}
+	defer machine.close()
+	own, err := repeatDump(func() ([]netlink.Addr, error) { return machine.links.AddrList(nil, unix.AF_INET) })
+	return errors.Join(err, machine.deleteFlows(unix.AF_INET, staleFlows(func(_ netip.Addr, to, server netip.AddrPort) bool {
+		published, found := changed[to.Port()]
+		return found && (!published || server.Addr() != now) && slices.ContainsFunc(own, func(a netlink.Addr) bool { return prefixOf(a).Addr() == to.Addr() })
+	})))
 }
 
 func explain(err error) string {
@@ -73,7 +99,7 @@ func explain(err error) string {
 // those that do, by the loopback link, are closed.
 func (p *publisher) bind(port network.MachinePort) (held io.Closer, err error) {
 	if !port.UDP && slices.Contains(p.reserved, port.Number) {
-		return nil, errors.New("the machine's controller needs it")
+		return nil, errors.New("a daemon of the machine needs it")
 	}
 	address := fmt.Sprintf(":%d", port.Number)
 	err = netns.Inside(p.machine, func() error {

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -133,11 +134,14 @@ func setAddress(links *netlink.Handle, link netlink.Link, wanted netip.Prefix) e
 	return links.AddrReplace(link, &netlink.Addr{IPNet: prefixNet(wanted)})
 }
 
+// joiningWayOut keeps two CNCIs or forwarders from choosing the same address.
+var joiningWayOut sync.Mutex
+
 // joinWayOut gives the namespace of a CNCI a link to the bridge, with an address that no other CNCI
 // of the machine has.
 func (s *Spaces) joinWayOut(namespace *os.File, instance string) error {
-	s.mu.Lock() // two must not choose the same address
-	defer s.mu.Unlock()
+	joiningWayOut.Lock()
+	defer joiningWayOut.Unlock()
 	out := NewWayOut(WayOutConfig{Cluster: s.config.Cluster, Host: s.config.Host})
 	if closed, err := out.gateway.Closed(); err != nil || !closed {
 		return errors.Join(err, fmt.Errorf("the machine's way out is not closed to tenants yet: %w", cluster.ErrUnavailable))
@@ -183,7 +187,7 @@ func (s *Spaces) connectWayOut(outer, inner *netlink.Handle, namespace *os.File,
 	if err != nil {
 		return err
 	}
-	address, err := wayOutAddress(outer, near, mark)
+	address, err := wayOutAddress(outer, bridge, near, mark)
 	if err != nil {
 		return err
 	}
@@ -196,7 +200,7 @@ func (s *Spaces) connectWayOut(outer, inner *netlink.Handle, namespace *os.File,
 
 // wayOutAddress is the address of the CNCI whose link is near. It is kept in that link's alias,
 // beside the mark.
-func wayOutAddress(outer *netlink.Handle, near netlink.Link, mark string) (netip.Addr, error) {
+func wayOutAddress(outer *netlink.Handle, bridge, near netlink.Link, mark string) (netip.Addr, error) {
 	links, err := listLinks(outer)
 	if err != nil {
 		return netip.Addr{}, err
@@ -220,5 +224,7 @@ func wayOutAddress(outer *netlink.Handle, near netlink.Link, mark string) (netip
 	if !network.WayOutRange.Contains(address.Next()) { // the last is for broadcasts
 		return address, fmt.Errorf("all addresses of %s are in use: %w", network.WayOutRange, cluster.ErrNoCapacity)
 	}
+	// The machine may still know the MAC of a former holder, and a forwarder never sends first.
+	_ = outer.NeighDel(&netlink.Neigh{LinkIndex: bridge.Attrs().Index, IP: address.AsSlice()})
 	return address, outer.LinkSetAlias(near, mark+" "+address.String())
 }

@@ -54,6 +54,7 @@ func (l *leader) follow(commit store.Commit) (due bool) {
 			l.outdated.services[after.ID] = true
 		}
 		l.outdated.routes = l.outdated.routes || !sameRoutes(before, after) || l.model.routes.asking[max(before.Tenant, after.Tenant)] && !sameNames(before, after)
+		l.outdated.routes = l.outdated.routes || !slices.Equal(state.IngressPortsOf(before), state.IngressPortsOf(after))
 		due = due || l.links.full[before.Subnet] // the service may now reserve fewer addresses
 	}
 	for range state.Pools.PeekChanges(commit) {

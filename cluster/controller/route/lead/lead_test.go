@@ -357,3 +357,21 @@ func TestNodesThatCannotClaimTheAddressTakeTurns(t *testing.T) {
 		w.expect("holder without an address", w.holder(), "")
 	})
 }
+
+func TestPortsGetLinksWithoutRoutes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.enable("a")
+		mail := w.addService("blue", "mail", 1)
+		publish := func(at cluster.PortAddress) {
+			w.update(edit(state.Services.Table, "mail", func(s *cluster.Service) {
+				s.Current.Spec.Ports = []cluster.PortSpec{{Port: 7, Last: 8, Published: 25, Protocol: cluster.UDP, Address: at}}
+			}))
+		}
+		publish(cluster.AtIngress)
+		w.expect("links", len(w.links()), 1)
+		w.expect("ports", w.node("a").state.Sites[mail.Subnet].Ports, "[25/udp 26/udp]")
+		publish(cluster.AtCNCI)
+		w.expect("links", w.links(), "[]")
+		w.expect("sites", len(w.node("a").state.Sites), 0)
+	})
+}

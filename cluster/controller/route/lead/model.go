@@ -29,7 +29,7 @@ type model struct {
 type routes struct {
 	sites          map[string]routing.Site // by subnet; without addresses and backends
 	services       map[string]string       // those that need backends → their subnets
-	linked         map[string]bool         // those subnets; they need links
+	linked         map[string]bool         // those subnets, and those with ports; they need links
 	certificates   map[string]routing.Certificate
 	webCertificate string
 	challenges     map[string]cluster.HTTPChallenge
@@ -131,6 +131,14 @@ func routesOf(view store.Reader, keys *keyring, now time.Time) routes {
 	for _, r := range route.Resolve(view, state.AnyHost) {
 		if r.Admitted() {
 			all.add(view, r, all.certificateOf(view, r, keys, now), keys)
+		}
+	}
+	for s := range state.Services.All(view) {
+		for _, p := range state.IngressPortsOf(&s) {
+			all.linked[s.Subnet] = true
+			all.edit(view, &s, func(site *routing.Site) {
+				site.Ports = append(site.Ports, network.MachinePort{Number: p.Published, UDP: p.UDP})
+			})
 		}
 	}
 	for c := range state.HostCertificates.All(view) {

@@ -130,6 +130,7 @@ func (l *leader) rowOf(view store.Reader, before cluster.IngressNode, r report, 
 	}
 	row.HoldsAddress, row.AddressProblem = r.status.HoldsAddress, state.Clip(r.status.AddressProblem)
 	row.WebProblem, row.Failing = state.Clip(r.status.WebProblem), l.failingOf(r)
+	row.Unpublished = l.unpublishedOf(r)
 	for token, version := range l.challenges {
 		if r.status.Version >= version {
 			row.Challenges = append(row.Challenges, token)
@@ -155,6 +156,28 @@ func (l *leader) rowOf(view store.Reader, before cluster.IngressNode, r report, 
 		row.Subnets = problems
 	}
 	return row
+}
+
+// unpublishedOf returns the ports and subnets that a node cannot publish. If there are too many,
+// tenants take turns.
+func (l *leader) unpublishedOf(r report) (kept map[string]string) {
+	if len(r.status.Unpublished) == 0 {
+		return nil
+	}
+	tenants := map[string]string{}
+	for id, site := range l.model.routes.sites {
+		for _, port := range site.Ports {
+			tenants[id], tenants[port.String()] = site.Tenant, site.Tenant
+		}
+	}
+	maps.DeleteFunc(tenants, func(key, _ string) bool { return r.status.Unpublished[key] == "" })
+	for _, key := range fair.Interleave(tenants)[:min(len(tenants), maxFailing)] {
+		if kept == nil {
+			kept = map[string]string{}
+		}
+		kept[key] = state.Clip(r.status.Unpublished[key])
+	}
+	return kept
 }
 
 // maxFailing keeps a row small.
