@@ -44,6 +44,9 @@ type Repository struct {
 	Retry       time.Time    `json:"retry,omitzero"`      // when failed maintenance is retried
 	Warnings    []string     `json:"warnings,omitempty"`  // about manifests that were not indexed
 
+	// of a cluster repository: identifies the CA key from which its tenants' passwords are derived;
+	// empty is the cluster's first
+	Identity string `json:"identity,omitempty"`
 	// of a cluster repository: when each archive that it still stores expired, by restic's id
 	Expired map[string]time.Time `json:"expired,omitempty"`
 	Purging bool                 `json:"purging,omitempty"` // an operator has asked to erase the expired archives

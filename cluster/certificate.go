@@ -18,6 +18,10 @@ type UserCertificate struct {
 	Machine string `json:"machine,omitempty"`
 	// Issuer is who created it; empty if that is unknown.
 	Issuer string `json:"issuer,omitempty"`
+	// CA is the key identifier of the CA that has signed it last; empty for earlier releases.
+	CA string `json:"ca,omitempty"`
+	// Outdated means that the last request with it used a copy from another CA than that.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // ExpiredAt reports whether the certificate is known to have expired by t.

@@ -79,6 +79,9 @@ const (
 	CauseStandIn   Cause = "stand-in"   // a stand-in has replaced a subnet's CNCI
 	CauseUnsettled Cause = "unsettled"  // a restored store has not been settled
 
-	CauseClearText  Cause = "clear-text" // tunnels between public addresses are not encrypted
-	CauseEncrypting Cause = "encrypting" // a node delays their encryption
+	CauseCAExpiry   Cause = "ca-expiry"   // the CA expires within a year
+	CauseRotation   Cause = "ca-rotation" // the replacement of the CA is unfinished
+	CauseExposed    Cause = "exposed"     // a thief may be able to read a repository
+	CauseClearText  Cause = "clear-text"  // tunnels between public addresses are not encrypted
+	CauseEncrypting Cause = "encrypting"  // a node delays their encryption
 )

@@ -64,7 +64,8 @@ const (
 
 	FeatureMoves Feature = "moves"
 
-	FeatureMesh Feature = "mesh" // it follows the list of members, and can encrypt its tunnels
+	FeatureMesh     Feature = "mesh"     // it follows the list of members, and can encrypt its tunnels
+	FeatureRotation Feature = "rotation" // it can replace the CA
 )
 
 // Features are those of this program.
@@ -79,7 +80,7 @@ func Features() []Feature {
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
 		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies, FeatureIngressPorts,
 		FeatureIngress, FeatureRouteOptions, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
-		FeatureMesh,
+		FeatureMesh, FeatureRotation,
 	}
 }
 

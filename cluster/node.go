@@ -58,6 +58,8 @@ type Node struct {
 	Mesh      MeshStatus   `json:"mesh,omitzero"`
 	// its certificates are revoked, so it cannot return, and other nodes drop its packets
 	Revoked bool `json:"revoked,omitempty"`
+	// the CA was replaced without it, so it must join again
+	MissedRotation bool `json:"missed_rotation,omitempty"`
 	// an operator wants it empty: its instances move away, and nothing new comes
 	Evacuated bool `json:"evacuated,omitempty"`
 	// it disconnected while it was evacuated, as for a repair, and was not declared lost since

@@ -115,7 +115,7 @@ func (s *Setup) issueUsers(authority *certs.Authority) error {
 	if err != nil {
 		return err
 	}
-	if err := certs.SaveCertificate(s.layout.userCA(), authority.Certificate); err != nil {
+	if err := authority.Trusted().Save(s.layout.userCA()); err != nil {
 		return err
 	}
 	subjects := map[string]certs.Subject{operatorName: certs.User(operatorName, "admin")}

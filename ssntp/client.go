@@ -42,6 +42,8 @@ type ClientConfig struct {
 	// Roles are the roles to use, among those of the certificate; zero means all.
 	Roles Role
 	Roots *x509.CertPool
+	// CurrentRoots, if not nil, replaces Roots. It is called at every dial.
+	CurrentRoots func() *x509.CertPool
 	// Admit may refuse a server with a valid certificate, for example a revoked one. It is called
 	// at every handshake, and every Limits.Recheck for the present connection.
 	Admit   func(server Identity, certificate *x509.Certificate) error
@@ -75,7 +77,7 @@ type Client struct {
 
 // NewClient checks the configuration and loads the certificate once.
 func NewClient(config ClientConfig) (*Client, error) {
-	if config.Certificate == nil || config.Roots == nil || config.Handler == nil {
+	if config.Certificate == nil || config.Roots == nil && config.CurrentRoots == nil || config.Handler == nil {
 		return nil, errors.New("ssntp: a client needs Certificate, Roots and Handler")
 	}
 	if len(config.Addresses) == 0 {

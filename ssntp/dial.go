@@ -146,7 +146,11 @@ func (c *Client) secure(ctx context.Context, a *attempt) {
 	if name == "" {
 		name, _, _ = net.SplitHostPort(a.to.address) // TLS refuses an empty name
 	}
-	conn := tls.Client(a.link.raw, clientTLS(a.own, c.config.Roots, name, c.config.Time))
+	roots := c.config.Roots
+	if c.config.CurrentRoots != nil {
+		roots = c.config.CurrentRoots()
+	}
+	conn := tls.Client(a.link.raw, clientTLS(a.own, roots, name, c.config.Time))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		a.err = fmt.Errorf("TLS handshake: %w", err)
 		return

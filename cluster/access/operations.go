@@ -285,6 +285,7 @@ var least = map[string]Level{
 	"get-certificate":     Operator,
 	"create-certificate":  Operator,
 	"revoke-certificates": Operator,
+	"renew-certificate":   Authenticated, // only the caller's own
 	"list-nodes":          Operator,
 	"get-node":            Operator,
 	"evacuate-node":       Operator,
@@ -314,6 +315,8 @@ var least = map[string]Level{
 	"delete-self":       Node,
 	"get-witness":       Node,
 	"run-task":          Node,
+	"follow-rotation":   Node,
+	"rotate-ca":         Peer,
 	"get-report":        Peer,
 	"read-peer-blob":    Peer,
 }

@@ -40,6 +40,7 @@ type Certificate struct {
 	Machine     string    `json:"machine,omitempty" doc:"the controller whose admin.pem this is; its demotion or removal revokes the certificate"`
 	Issuer      string    `json:"issuer,omitempty" doc:"who created it; absent if that was not recorded"`
 	Certificate string    `json:"certificate,omitempty" doc:"PEM; only in the response that creates it"`
+	Authorities string    `json:"authorities,omitempty" doc:"the cluster's CAs in PEM, in the same response"`
 	Cluster     string    `json:"cluster,omitempty" doc:"the cluster's name, in the same response"`
 	Controller  string    `json:"controller,omitempty" doc:"controller.address of the cluster file, in the same response"`
 }

@@ -58,6 +58,8 @@ type Joined struct {
 	Again       bool           `json:"again" doc:"the machine had already joined with the same key"`
 	Certificate string         `json:"certificate" doc:"its launcher's certificate, PEM"`
 	Authority   string         `json:"authority" doc:"certificate of the cluster's CA, PEM"`
+	Authorities string         `json:"authorities,omitempty" doc:"all CAs to trust, PEM; there are several while one replaces another"`
+	Rotating    bool           `json:"rotating,omitempty" doc:"the cluster is replacing its CA"`
 	Revoked     []byte         `json:"revoked,omitempty" doc:"list of revoked certificates (RFC 5280), DER in Base64, if there is one"`
 	Time        time.Time      `json:"time" doc:"current time on the controller"`
 	Settings    SharedSettings `json:"settings"`

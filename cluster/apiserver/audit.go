@@ -64,7 +64,7 @@ func auditRecordOf(e audit.Entry) api.AuditRecord {
 // onlyReads has the operations that change nothing for users although they are not a GET.
 var onlyReads = map[string]bool{
 	"renew-job": true, "report-source": true, "dry-run": true, "plan": true, "explain-workloads": true, "find-names": true, "check-invitation": true,
-	"run-task": true, // a machine polls it; the handler marks the calls that matter
+	"run-task": true, "follow-rotation": true, // a machine polls these; the handlers mark the calls that matter
 }
 
 // audited reports whether every call of an operation is recorded, and not only refused ones. Those

@@ -2,9 +2,12 @@ package apiserver
 
 import (
 	"context"
+	"crypto/x509"
+	"fmt"
 	"net/http"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
@@ -16,6 +19,7 @@ func (s *Server) registerCertificates(to audiences) {
 	handle(s, to.operators, operation("list-certificates", http.MethodGet, "/certificates", "List users' certificates (operator)", tag), s.listCertificates)
 	handle(s, to.operators, operation("get-certificate", http.MethodGet, "/certificates/{ref}", "Show a user's certificate, by name or serial number (operator)", tag), s.getCertificate)
 	handle(s, to.operators, action("revoke-certificates", "/certificates/revoke", "Revoke users' certificates (operator)", tag), s.revokeCertificates)
+	handle(s, to.everybody, action("renew-certificate", "/caller/renew", "Reissue the caller's certificate from the cluster's newest CA", tag), s.renewCertificate)
 }
 
 func (s *Server) createCertificate(ctx context.Context, in *struct{ Body api.CreateCertificate }) (api.Certificate, error) {
@@ -39,9 +43,28 @@ func (s *Server) createCertificate(ctx context.Context, in *struct{ Body api.Cre
 	if err != nil {
 		return api.Certificate{}, err
 	}
+	return s.issued(ctx, certificate)
+}
+
+func (s *Server) renewCertificate(ctx context.Context, _ *struct{}) (api.Certificate, error) {
+	present := callOf(ctx).certificate
+	if present == nil {
+		return api.Certificate{}, fmt.Errorf("%w: only a client certificate can be renewed; send the request with one, and without a token", cluster.ErrInvalid)
+	}
+	renewed, err := s.config.Controller.RenewUser(ctx, present)
+	if err != nil {
+		return api.Certificate{}, err
+	}
+	issued, err := s.issued(ctx, renewed)
+	issued.Issuer = "" // only operators see that
+	return issued, err
+}
+
+// issued describes a certificate with all that a login file needs.
+func (s *Server) issued(ctx context.Context, certificate *x509.Certificate) (api.Certificate, error) {
 	record, err := s.config.Controller.Certificate(ctx, certificate.SerialNumber.Text(16))
 	issued := certificateOf(record)
-	issued.Certificate = inPEM(certificate)
+	issued.Certificate, issued.Authorities = inPEM(certificate), string(s.config.Controller.Authority().Trusted().PEM())
 	issued.Cluster, issued.Controller = s.config.Settings.Name, s.config.Settings.Controller.Address
 	return issued, err
 }

@@ -66,29 +66,36 @@ const maxTaskBytes = 64 << 10
 // runTask is for the machine of a controller that is being promoted, reconfigured or demoted. The
 // order may hold the CA's key, so only the fact that it was sent is logged and audited.
 func (s *Server) runTask(w http.ResponseWriter, r *http.Request, node string) {
-	progress, err := readProgress(w, r)
-	var order api.TaskOrder
+	answerMachine(s, w, r, func(ctx context.Context, progress api.TaskProgress) (api.TaskOrder, error) {
+		order, err := s.config.Members.Task(ctx, node, progress)
+		if c := callOf(ctx); order.Join != nil {
+			s.logger.Info("sending the CA's key to a promoted node", "node", node, "remote", r.RemoteAddr)
+			c.options, c.notable = "ca-key", true
+		} else if len(order.Settings.Files) > 0 { // such as the web UI's private key
+			c.options, c.notable = "settings", true
+		}
+		return order, err
+	})
+}
+
+// answerMachine serves a machine that posts its progress, and gets an order that may hold secrets.
+func answerMachine[P, O any](s *Server, w http.ResponseWriter, r *http.Request, answer func(context.Context, P) (O, error)) {
+	progress, err := readProgress[P](w, r)
+	var order O
 	if err == nil {
-		order, err = s.config.Members.Task(r.Context(), node, progress)
+		order, err = answer(r.Context(), progress)
 	}
 	if err != nil {
-		s.refusals.Do(func() { s.logger.Info("node refused", "node", node, "why", err) })
+		s.refusals.Do(func() { s.logger.Info("node refused", "node", callOf(r.Context()).node, "why", err) })
 		writeProblem(w, s.translate(r.Context(), err))
 		return
-	}
-	c := callOf(r.Context())
-	if order.Join != nil {
-		s.logger.Info("sending the CA's key to a promoted node", "node", node, "remote", r.RemoteAddr)
-		c.options, c.notable = "ca-key", true
-	} else if len(order.Settings.Files) > 0 { // such as the web UI's private key
-		c.options, c.notable = "settings", true
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	writeJSON(w, order)
 }
 
 // readProgress ignores unknown fields, which a newer launcher may send.
-func readProgress(w http.ResponseWriter, r *http.Request) (progress api.TaskProgress, err error) {
+func readProgress[P any](w http.ResponseWriter, r *http.Request) (progress P, err error) {
 	err = json.NewDecoder(http.MaxBytesReader(w, r.Body, maxTaskBytes)).Decode(&progress)
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return progress, fmt.Errorf("%w: the progress of a task may have at most %d KiB; shorten its problem", cluster.ErrTooLarge, maxTaskBytes>>10)

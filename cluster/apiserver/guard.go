@@ -146,6 +146,9 @@ func (s *Server) guard(op *huma.Operation, find scopeFinder, w http.ResponseWrit
 	if proof != (credential{}) {
 		s.nameControllers(w.Header())
 	}
+	if proof.certificate != nil {
+		s.nameAuthorities(w.Header())
+	}
 	if err := authorize(c, find); err != nil {
 		writeProblem(observed, s.translate(ctx, err))
 		return

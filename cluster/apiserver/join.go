@@ -56,6 +56,7 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 	seen := httplimit.Address(in.from)
 	joined, err := s.config.Controller.Join(ctx, controller.JoinRequest{
 		Secret: in.Body.Secret, Member: s.memberOf(ctx), Name: in.Body.Name, CSR: []byte(in.Body.Request), Clock: in.Body.Time, Replace: in.Body.Replace,
+		Former: presented(ctx),
 		Address: controller.JoinAddress{
 			Own: in.Body.Address, Seen: seen, Local: in.Body.AddressKind == api.AddressLocal, Public: in.Body.AddressKind == api.AddressPublic,
 			Probe: func(ctx context.Context) error { return probe(ctx, seen, in.Body) },
@@ -71,8 +72,8 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 	s.logger.Info("machine joined", "remote", in.from, "name", in.Body.Name, "node", joined.Node, "again", joined.Again)
 	return api.Joined{
 		Node: joined.Node, Again: joined.Again, Certificate: string(joined.Certificate), Authority: inPEM(joined.Authority), Revoked: joined.Revoked,
-		Time: time.Now().UTC(), Settings: s.sharedSettings(),
-		Seen: seen, PublicAddress: joined.Public, Encryption: joined.Encryption, Exposed: joined.Exposed,
+		Time: time.Now().UTC(), Settings: s.sharedSettings(), Authorities: string(joined.Trusted.PEM()),
+		Seen: seen, PublicAddress: joined.Public, Encryption: joined.Encryption, Exposed: joined.Exposed, Rotating: joined.Rotating,
 	}, nil
 }
 
@@ -119,6 +120,14 @@ func inPEM(c *x509.Certificate) string {
 func (s *Server) memberOf(ctx context.Context) *x509.Certificate {
 	_, proof, _ := s.identifyNode(connectionOf(ctx), callOf(ctx).request.TLS)
 	return proof
+}
+
+// presented returns the certificate whose key the caller has, or nil. It is not verified.
+func presented(ctx context.Context) *x509.Certificate {
+	if state := callOf(ctx).request.TLS; state != nil && len(state.PeerCertificates) > 0 {
+		return state.PeerCertificates[0]
+	}
+	return nil
 }
 
 // How many wrong tokens an address may send in which time.

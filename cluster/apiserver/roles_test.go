@@ -33,7 +33,7 @@ import (
 // docs/use/roles.md, and by route, so that it does not repeat a mistake in package access.
 var expected = map[string]string{
 	"anonymous": `POST /join, POST /sessions, POST /invitations/check`,
-	"authenticated": `GET /caller, DELETE /caller/session, PUT /caller/password, GET /tenants, POST /names,
+	"authenticated": `GET /caller, POST /caller/renew, DELETE /caller/session, PUT /caller/password, GET /tenants, POST /names,
 		POST /caller/second-factor, POST /caller/second-factor/enrolments, POST /caller/second-factor/recovery-codes, POST /caller/second-factor/disable`,
 	"viewer": `GET /instances, GET /instances/{}, GET /instances/{}/traces, GET /instances/{}/history,
 		GET /instances/{}/explanation,
@@ -206,8 +206,8 @@ func routesOf(t *testing.T, a *apiservertest.API) (routes []route) {
 	sure(0, json.NewDecoder(a.Get(a.Operator(), "/openapi.json").Body).Decode(&document))(t)
 	ids := []string{
 		"get-openapi", "get-metrics", "join-stream", "read-blob", "read-node-secrets", "read-node-login",
-		"get-self", "delete-self", "get-witness", "run-task",
-		"get-report", "read-peer-blob",
+		"get-self", "delete-self", "get-witness", "run-task", "follow-rotation",
+		"rotate-ca", "get-report", "read-peer-blob",
 	}
 	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
 		for method, op := range document.Paths[path] {

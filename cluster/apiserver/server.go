@@ -38,6 +38,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/notify"
+	"github.com/ciaocloud/ciao/cluster/controller/rotation"
 	"github.com/ciaocloud/ciao/cluster/controller/route"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
@@ -87,6 +88,8 @@ type Config struct {
 	Report func(context.Context) cluster.ControllerReport
 	// answers api.PeerBlobPath; nil leaves that route out
 	Mirror http.Handler
+	// replaces the CA; nil leaves those routes out
+	Rotation *rotation.Manager
 }
 
 // Server serves the API.
@@ -137,6 +140,10 @@ func New(config Config) *Server {
 	if config.Report != nil {
 		s.route(mux, "get-report", http.MethodGet, api.ReportPath, forPeer(s.showReport))
 	}
+	if config.Rotation != nil {
+		s.route(mux, "rotate-ca", http.MethodPost, api.RotatePath, s.rotateCA)
+		s.route(mux, "follow-rotation", http.MethodPost, api.NodeRotationPath, forNode(s.followRotation))
+	}
 	if config.Mirror != nil {
 		s.route(mux, "read-peer-blob", http.MethodGet, api.PeerBlobPath+"{digest}", config.Mirror.ServeHTTP)
 	}
@@ -182,7 +189,7 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 		// the connection's deadline; patiently sets those of its streams
 		HTTP2:     &http.HTTP2Config{WriteByteTimeout: stream.Patience},
 		ErrorLog:  slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),
-		TLSConfig: tlsConfig(s.config.Certificate, func(tls.Certificate) *x509.Certificate { return s.config.Controller.Authority() }),
+		TLSConfig: tlsConfig(s.config.Certificate, s.authority),
 	}
 	var stopping sync.WaitGroup
 	stopping.Go(func() { s.judge(streams) })

@@ -57,6 +57,10 @@ func (s *Server) Machines(ctx context.Context, scope string) (m survey.Machines)
 	if scope != controller.Operator {
 		return m
 	}
+	m.Authority = s.authorityFacts()
+	if s.config.ClusterBackups != nil {
+		m.Exposed = s.config.ClusterBackups.Exposed
+	}
 	if s.config.Full != nil {
 		m.Cluster.Full = s.config.Full()
 	}

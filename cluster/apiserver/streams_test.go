@@ -112,7 +112,7 @@ func TestStreamsAreForNodes(t *testing.T) {
 			transport := &http.Transport{TLSClientConfig: &tls.Config{
 				MinVersion: tls.VersionTLS13, RootCAs: a.Authority.Pool(), Certificates: []tls.Certificate{*pair.TLS()},
 			}}
-			conn, answer, err := stream.Dial(t.Context(), &http.Client{Transport: stream.HTTP1(transport)}, "https://"+a.Address+stream.Path+"x", nil)
+			conn, answer, err := stream.Dial(t.Context(), &http.Client{Transport: transport}, "https://"+a.Address+stream.Path+"x", nil)
 			if err == nil {
 				conn.Close()
 				t.Fatal("it was let in")

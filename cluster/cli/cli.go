@@ -124,7 +124,7 @@ func (s *session) app(version string) *cli.App {
 			together("Create, join or leave a cluster; pool machines without a centre",
 				s.host.Init(), s.host.Join(), s.host.Leave(), s.host.Edge(&s.output)),
 			together("Back up instances and volumes; back up and restore the store", s.backup(), s.store()),
-			[]*cli.Command{s.revoke()},
+			together("Revoke certificates and nodes; replace the CA (operator)", s.revoke(), s.host.Rotate()),
 			together("Trace commands, and inspect traffic between the daemons", s.trace(), s.host.SSNTP(&s.output)),
 			[]*cli.Command{s.host.Simulate(), s.run(version)},
 		),

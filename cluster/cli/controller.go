@@ -27,7 +27,7 @@ interrupted command does not stop the promotion; repeat it to wait again, or to 
 		if err != nil {
 			return nil, nodes.hint(ctx, c, args[0], err)
 		}
-		say("Each controller gets the CA's key, which cannot be changed: protect its disk, also after a demotion.")
+		say("Each controller gets the CA's key, and with it all secrets: protect its disk, also after a demotion.")
 		all, err := c.AwaitPromotion(ctx, promoted, waiting)
 		if err == nil {
 			machines, _ := c.Nodes(ctx, "") // only for a warning

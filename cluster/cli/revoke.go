@@ -132,7 +132,7 @@ func (s *session) hasOwnCA(clusterFile string, args []string) bool {
 	if err != nil || !readable(local.PKI.CAKeyFile()) {
 		return false
 	}
-	own, err := certs.LoadCertificate(local.PKI.CAFile())
+	own, err := certs.LoadTrust(local.PKI.CAFile())
 	if err != nil {
 		return false
 	}
@@ -141,7 +141,7 @@ func (s *session) hasOwnCA(clusterFile string, args []string) bool {
 			return false
 		}
 		found, err := loginfile.ReadCertificates(file)
-		return err == nil && found[0].CheckSignatureFrom(own) == nil
+		return err == nil && own.IssuerOf(found[0]) != nil
 	}
 	if s.config.Context == "" && !slices.ContainsFunc(args, func(arg string) bool { return !issuedHere(arg) }) {
 		return true
@@ -154,7 +154,7 @@ func (s *session) hasOwnCA(clusterFile string, args []string) bool {
 		return issuedHere(settings.Certificate)
 	}
 	trusted, err := loginfile.ReadCertificates(settings.CA)
-	return err != nil || slices.ContainsFunc(trusted, own.Equal)
+	return err != nil || slices.ContainsFunc(trusted, own.Has)
 }
 
 // revokeOffline asks no controller, because that may be down, or be what was stolen.

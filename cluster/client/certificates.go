@@ -28,3 +28,9 @@ func (c *Client) RevokeCertificates(ctx context.Context, request api.RevokeCerti
 	revoked, err := exchange[api.List[api.Certificate]](ctx, c, http.MethodPost, "certificates/revoke", nil, request)
 	return revoked.Items, err
 }
+
+// RenewCertificate returns the caller's certificate as the cluster's newest CA issues it, for
+// [Login.Adopt]. It expires at the same time.
+func (c *Client) RenewCertificate(ctx context.Context) (api.Certificate, error) {
+	return exchange[api.Certificate](ctx, c, http.MethodPost, "caller/renew", nil, nil)
+}

@@ -44,6 +44,8 @@ type Client struct {
 	tenant string
 	seen   *seen // of a guarded client
 
+	renewal *renewal
+
 	purging bool
 	onUndo  *func(api.Undo) // may be nil; the pointer keeps Client comparable
 
@@ -81,11 +83,12 @@ func newClient(config Config, pair tls.Certificate, roots *x509.CertPool) (*Clie
 	// A controller never redirects.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &Client{
-		config: config,
-		book:   book,
-		http:   &http.Client{Transport: newFailover(book, secure), CheckRedirect: stay},
-		tenant: config.Tenant,
-		bearer: config.APIKey,
+		config:  config,
+		book:    book,
+		http:    &http.Client{Transport: newFailover(book, secure), CheckRedirect: stay},
+		tenant:  config.Tenant,
+		bearer:  config.APIKey,
+		renewal: &renewal{},
 	}, nil
 }
 
@@ -193,6 +196,7 @@ func (c *Client) do(request *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, c.unreachable(request.Context(), err)
 	}
+	c.renewal.follow(request.Context(), c.config, response)
 	if response.StatusCode < 300 {
 		c.seen.note(response)
 		c.noteUndos(response)

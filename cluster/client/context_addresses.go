@@ -23,12 +23,17 @@ func rememberIn(config Config) func([]string) {
 	return func(addresses []string) {
 		ctx, cancel := context.WithTimeout(context.Background(), rememberTimeout)
 		defer cancel()
-		// Under sudo, the user would lose access to a new file. A link or a read-only file is the
-		// user's choice.
-		if info, err := os.Lstat(contexts.File(config.Context)); err == nil && info.Mode().IsRegular() && info.Mode()&0o200 != 0 && isOwn(info) {
+		if contexts.writable(config.Context) {
 			_ = contexts.locked(ctx, func() error { return contexts.remember(config, addresses) })
 		}
 	}
+}
+
+// writable reports whether a context may be replaced unasked. Under sudo, the user would lose
+// access to a new file. A link or a read-only file is the user's choice.
+func (c Contexts) writable(name string) bool {
+	info, err := os.Lstat(c.File(name))
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o200 != 0 && isOwn(info)
 }
 
 // remember replaces the line ciao-controllers of a context, and keeps all others.

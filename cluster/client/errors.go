@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/internal/redact"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // maxProblem bounds what is read of an error, in bytes.
@@ -76,6 +77,11 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	all := func(is func(error) bool) bool {
 		return !slices.ContainsFunc(tried, func(a attempt) bool { return !is(a.err) })
 	}
+	for _, a := range tried { // others may be down, such as a stolen one
+		if refused, is := errors.AsType[*tls.CertificateVerificationError](a.err); is && c.config.precedes(refused.UnverifiedCertificates[0]) {
+			return c.untrusted(a.address, refused, time.Now())
+		}
+	}
 	first, source := tried[0], c.config.source(EnvController)
 	verification, _ := errors.AsType[*tls.CertificateVerificationError](first.err)
 	switch {
@@ -118,6 +124,9 @@ func (c *Client) untrusted(address string, err *tls.CertificateVerificationError
 	case errors.As(err, new(x509.HostnameError)):
 		return failed(cluster.ErrPermission, "the certificate of the controller at %s is valid only for %s; connect to one of these, or ask an operator to add %s",
 			address, strings.Join(NamesOf(leaf), ", "), (&url.URL{Host: address}).Hostname())
+	case c.config.precedes(leaf):
+		return failed(cluster.ErrPermission, "the controller at %s presents a CA that replaces the one that you trust; ask an operator for a new login file, "+
+			"or for the new CA file if you use an API key", address)
 	case c.config.Origin != "" && (c.config.CA == "" || c.config.CA == c.config.Certificate):
 		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); it is not the cluster of %s, or was set up again: ask an operator for a new login file",
 			address, err.Err, c.config.Origin)
@@ -125,6 +134,13 @@ func (c *Client) untrusted(address string, err *tls.CertificateVerificationError
 		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); check %s, and that %s is that cluster's CA",
 			address, err, c.config.source(EnvController), EnvCA)
 	}
+}
+
+// precedes reports whether a certificate claims to be from a later CA of the trusted cluster.
+func (c Config) precedes(leaf *x509.Certificate) bool {
+	trusted, _ := certs.LoadTrust(c.CA) // none if there is no such file
+	own, _ := trusted.Split(leaf)
+	return len(own) > 0 && len(leaf.Issuer.OrganizationalUnit) > 0 && own.IssuerOf(leaf) == nil
 }
 
 // NamesOf returns the host names and addresses for which a server's certificate is valid.

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/internal/textfile"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 const (
@@ -190,18 +191,18 @@ func (l Login) NamesUser() bool {
 	return len(organization) == 1 && strings.HasPrefix(organization[0], api.UserPrefix)
 }
 
-// SameUser reports whether two logins have the same CA, user and tenants, so that one renews the
-// other.
+// SameUser reports whether two logins have the same cluster, user and tenants, so that one renews
+// the other.
 func (l Login) SameUser(other Login) bool {
 	a, b := l.Certificate, other.Certificate
-	return bytes.Equal(a.RawSubject, b.RawSubject) && len(a.AuthorityKeyId) > 0 && bytes.Equal(a.AuthorityKeyId, b.AuthorityKeyId)
+	return bytes.Equal(a.RawSubject, b.RawSubject) && len(a.AuthorityKeyId) > 0 && certs.SameCluster(a, b)
 }
 
 // difference says why [Login.SameUser] is false.
 func (l Login) difference(other Login) string {
 	a, b := l.Certificate, other.Certificate
 	switch {
-	case !bytes.Equal(a.AuthorityKeyId, b.AuthorityKeyId):
+	case !certs.SameCluster(a, b):
 		return "the new file is from another CA, so from another cluster or one that was set up again"
 	case a.Subject.CommonName != b.Subject.CommonName:
 		return fmt.Sprintf("the new file is for the user %q", b.Subject.CommonName)

@@ -26,6 +26,9 @@ func (p PKI) CAFile() string { return filepath.Join(p.Directory, "ca.pem") }
 // CAKeyFile is the authority's key, which only the controller's machine has.
 func (p PKI) CAKeyFile() string { return filepath.Join(p.Directory, "ca-key.pem") }
 
+// RotationCodeFile has the code with which an operator has confirmed this machine after a theft.
+func (p PKI) RotationCodeFile() string { return filepath.Join(p.Directory, "rotation-code") }
+
 // StorageDirectory has a node's volumes.
 func (l Launcher) StorageDirectory() string { return filepath.Join(l.Directory, "volumes") }
 

@@ -67,6 +67,7 @@ func recordOf(certificate *x509.Certificate) cluster.UserCertificate {
 		Tenants: summary.Tenants,
 		Expires: summary.NotAfter.UTC(),
 		Key:     certs.KeyID(certificate).String(),
+		CA:      certs.AuthorityID(certificate),
 	}
 }
 
@@ -179,10 +180,10 @@ func ambiguous(name string, found []Certificate, remedy string) error {
 
 // NoteCertificate records a verified user's certificate on its first use, if the store lacks it:
 // earlier releases and singlevm issue certificates without a record, and a restored backup lacks
-// the newer ones. It never fails the request; a later one tries again.
+// the newer ones. It also notes which CA's copy is in use. It never fails the request; a later one
+// tries again.
 func (c *Controller) NoteCertificate(ctx context.Context, certificate *x509.Certificate) {
-	had, err := state.Certificates.Get(c.store.Latest(), certificate.SerialNumber.Text(16))
-	if err == nil && had.Key != "" {
+	if had, _ := state.Certificates.Get(c.store.Latest(), certificate.SerialNumber.Text(16)); had.Key != "" && !c.noteAuthority(&had, certificate) {
 		return
 	}
 	if failed := c.noteFailed.Load(); failed != nil && time.Since(*failed) < notePause {
@@ -191,9 +192,10 @@ func (c *Controller) NoteCertificate(ctx context.Context, certificate *x509.Cert
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
 	defer cancel()
 	record := recordOf(certificate)
-	err = c.update(ctx, func(tx store.Tx) error {
+	err := c.update(ctx, func(tx store.Tx) error {
 		if had, _ := state.Certificates.Get(tx, record.Serial); had.Key != "" {
-			return nil
+			c.noteAuthority(&had, certificate)
+			return state.Certificates.Put(tx, had)
 		}
 		for other := range state.Certificates.By(tx, state.ByName, record.Name) {
 			if other.Key == record.Key && other.Machine != "" { // one is a renewal of the other
@@ -208,11 +210,21 @@ func (c *Controller) NoteCertificate(ctx context.Context, certificate *x509.Cert
 	}
 }
 
+// noteAuthority updates a record from a certificate in use, and reports whether it has changed.
+func (c *Controller) noteAuthority(record *cluster.UserCertificate, used *x509.Certificate) bool {
+	had, id := *record, certs.AuthorityID(used)
+	if record.CA == "" || c.authority != nil && id == certs.AuthorityID(c.authority.Certificate) {
+		record.CA, record.Expires = id, used.NotAfter.UTC()
+	}
+	record.Outdated = record.CA != id
+	return record.CA != had.CA || record.Outdated != had.Outdated
+}
+
 // NoteAdmin records the certificate in a controller's admin.pem. The machine is named after its
 // node, or by hostname if the cluster has no such node.
 func (c *Controller) NoteAdmin(ctx context.Context, certificate *x509.Certificate, node, hostname string) error {
 	view, record := c.store.Latest(), recordOf(certificate)
-	if had, _ := state.Certificates.Get(view, record.Serial); had.Machine != "" {
+	if had, _ := state.Certificates.Get(view, record.Serial); had.Machine != "" && had.CA == record.CA {
 		return nil
 	}
 	machine, _ := state.Nodes.Get(view, node)

@@ -103,7 +103,7 @@ func (c *Controller) parseUser(text []byte) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrInvalid, err)
 	}
 	name := certificate.Subject.CommonName
-	if certificate.CheckSignatureFrom(c.authority.Certificate) != nil {
+	if !c.authority.Keys().Signed(certificate) {
 		return nil, fmt.Errorf("%w: the certificate of %q was not issued by this cluster's CA; select the cluster that issued it", cluster.ErrInvalid, name)
 	}
 	if certs.Inspect(certificate).Kind != "user" {

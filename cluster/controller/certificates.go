@@ -34,18 +34,13 @@ const (
 	minUserLife   = time.Minute
 )
 
-// Authority returns the CA's certificate, or nil if this controller has no CA.
-func (c *Controller) Authority() *x509.Certificate {
-	if c.authority == nil {
-		return nil
-	}
-	return c.authority.Certificate
-}
+// Authority returns the CA, or nil if this controller has none.
+func (c *Controller) Authority() *certs.Authority { return c.authority }
 
 // IssueUser signs and records a user's certificate.
 func (c *Controller) IssueUser(ctx context.Context, request UserRequest) (*x509.Certificate, error) {
-	if c.authority == nil {
-		return nil, errNoAuthority
+	if err := c.checkIssuing(); err != nil {
+		return nil, err
 	}
 	subject, owners, err := c.subjectOf(ctx, request)
 	if err != nil {

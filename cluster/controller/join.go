@@ -26,7 +26,9 @@ import (
 type JoinRequest struct {
 	Secret string // of a token
 	// by which the machine proves that it is a node already, verified; nil without one
-	Member  *x509.Certificate
+	Member *x509.Certificate
+	// Former is a certificate that the machine has presented, but that is not valid; it may be nil.
+	Former  *x509.Certificate
 	Name    string    // host name, which no other node may have
 	CSR     []byte    // signing request (PKCS #10); only its key counts
 	Clock   time.Time // by the machine's clock
@@ -39,12 +41,14 @@ type Joined struct {
 	Node        string            // id
 	Again       bool              // it was a node before
 	Certificate []byte            // of its launcher, PEM
-	Authority   *x509.Certificate // of the cluster
-	Revoked     []byte            // the list of revoked certificates, DER; nil without one
+	Authority   *x509.Certificate // that tokens name
+	Trusted     certs.Trust
+	Revoked     []byte // the list of revoked certificates, DER; nil without one
 
 	Public     netip.Addr // that the machine must take as its public address, if it is valid
 	Encryption cluster.Encryption
 	Exposed    bool // see state.ExposedNodes
+	Rotating   bool // the CA is being replaced
 }
 
 // ErrBadToken is of class cluster.ErrPermission: the cluster has no such token.
@@ -69,11 +73,15 @@ func (c *Controller) Join(ctx context.Context, request JoinRequest) (joined Join
 	if c.authority == nil {
 		return joined, errNoAuthority
 	}
+	// While the old CA still signs, a node may repeat its join for an upgrade.
+	if state.NeedsConfirmation(c.store.Latest(), c.authority) {
+		return joined, state.ErrRecovering
+	}
 	subject, err := c.admit(ctx, request)
 	if err != nil {
 		return joined, err
 	}
-	joined = Joined{Node: subject.Identity.ID.String(), Authority: c.authority.Certificate}
+	joined = Joined{Node: subject.Identity.ID.String(), Authority: c.authority.Active()[0].Certificate, Trusted: c.authority.Trusted()}
 	if joined.Certificate, err = c.authority.Sign(request.CSR, subject); err != nil {
 		return joined, err
 	}
@@ -97,6 +105,7 @@ func (c *Controller) Join(ctx context.Context, request JoinRequest) (joined Join
 	}
 	return joined, c.update(ctx, func(tx store.Tx) (err error) {
 		joined.Again, err = enrol(tx, joined.Node, request.Name, place)
+		joined.Rotating = state.Rotations.Len(tx) > 0 || len(joined.Trusted) > 1
 		joined.Encryption, joined.Exposed = state.EncryptionOf(tx).Step, len(state.ExposedNodes(tx)) > 0
 		return err
 	})
@@ -126,8 +135,24 @@ func (c *Controller) admit(ctx context.Context, request JoinRequest) (subject ce
 	if member {
 		return certs.SubjectOf(request.Member), nil
 	}
+	if former := cmp.Or(request.Member, request.Former); former != nil && c.returns(former) {
+		return certs.SubjectOf(former), nil
+	}
 	id := ssntp.ID(uuid.NewHash(sha256.New(), uuid.Nil, key, 8))
 	return certs.Node(id, ssntp.RoleAgent|ssntp.RoleNetAgent), nil
+}
+
+// returns reports whether a machine with a valid token keeps the id in its earlier certificate. Its
+// key is not enough to tell, because a rotation of the CA replaces that. A former CA may be stolen,
+// so it vouches neither for a connected node nor for a controller.
+func (c *Controller) returns(former *x509.Certificate) bool {
+	identity, err := ssntp.IdentityOf(former)
+	if err != nil || identity.Roles&^(ssntp.RoleAgent|ssntp.RoleNetAgent) != 0 || len(c.authority.Keys()) < 2 || !c.authority.Keys().Signed(former) {
+		return false
+	}
+	view, id := c.store.Latest(), identity.ID.String()
+	n, unknown := state.Nodes.Get(view, id)
+	return c.authority.Trusted().IssuerOf(former) != nil || (unknown != nil || n.State == cluster.NodeMissing) && members.Membership(view, id) == ""
 }
 
 // skew says in words by how much a clock is off.
@@ -164,6 +189,12 @@ func enrol(tx store.Tx, id, name string, place cluster.Node) (again bool, err er
 			"or use --replace, which marks the old node's data as lost without restoring it; before that, %s", name, cluster.ErrExists, lostNodeAdvice(other.Hostname)))
 	}
 	n, err := state.Nodes.Get(tx, id)
+	if n.MissedRotation {
+		n.MissedRotation = false
+		if err := state.Nodes.Put(tx, n); err != nil {
+			return false, err
+		}
+	}
 	if n.Leaving { // an interrupted `ciao leave` is called off
 		event, err := restoreNode(tx, &n)
 		if err := errors.Join(err, state.PutEvent(tx, event), state.Nodes.Put(tx, n)); err != nil {

@@ -22,7 +22,7 @@ func (c *Controller) RevokeNode(ctx context.Context, ref string, force bool, mat
 			return n.ID, err
 		}
 		if own, err := state.Controllers.Get(r, n.ID); err == nil && own.Role != cluster.ControllerRemoved {
-			return "", fmt.Errorf("node %q: %w", ref, state.Conflictf("it is a controller; run `ciao demote node` first, which cannot take back its copy of the CA's key"))
+			return "", fmt.Errorf("node %q: %w", ref, state.Conflictf("it is a controller; run `ciao demote node` first, and if it was stolen, `ciao rotate ca --compromised` afterwards"))
 		}
 		if n.State != cluster.NodeMissing && !force {
 			return "", fmt.Errorf("node %q: %w", ref, state.Conflictf("it is connected, and could never return; run `ciao leave` on it, or add --force if it was stolen"))

@@ -38,7 +38,7 @@ func (c *Controller) CreateToken(ctx context.Context, validFor time.Duration) (t
 		return token, secret, cluster.Problems{{Path: "valid_for", Problem: fmt.Sprintf("must be from %s to %s, it is %s", minTokenLife, maxTokenLife, validFor)}}
 	}
 	now := time.Now().UTC()
-	secret = cluster.JoinToken{Authority: certs.Inspect(c.authority.Certificate).Fingerprint, Secret: rand.Text()}
+	secret = cluster.JoinToken{Authority: certs.Inspect(c.authority.Active()[0].Certificate).Fingerprint, Secret: rand.Text()}
 	token = cluster.Token{ID: secret.ID(), Hash: secret.Hash(), Created: now, Expires: now.Add(validFor)}
 	event := cluster.Event{Severity: cluster.Info, Reason: "TokenCreated", Message: "Token " + token.ID + " is valid until " + token.Expires.Format(time.RFC3339) + "."}
 	return token, secret, c.update(ctx, func(tx store.Tx) error {

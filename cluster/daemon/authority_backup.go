@@ -18,6 +18,10 @@ import (
 // AddAuthority adds this machine's authority, with its key, to the backup that write writes. Who
 // loses that key has to join every machine to a new authority.
 func (e Environment) AddAuthority(write func(io.Writer) error) func(io.Writer) error {
+	return e.addAuthority(write, func() (backup.Authority, error) { return readAuthority(e.Config.PKI) })
+}
+
+func (e Environment) addAuthority(write func(io.Writer) error, read func() (backup.Authority, error)) func(io.Writer) error {
 	return func(w io.Writer) error {
 		reader, writer := io.Pipe()
 		var writing sync.WaitGroup
@@ -28,7 +32,7 @@ func (e Environment) AddAuthority(write func(io.Writer) error) func(io.Writer) e
 			if head.Cluster != e.Config.Name {
 				return fmt.Errorf("%w: the store is of cluster %s, but this machine's CA is of %s: name the right cluster file with --config", cluster.ErrConflict, head.Cluster, e.Config.Name)
 			}
-			authority, err := readAuthority(e.Config.PKI)
+			authority, err := read()
 			if errors.Is(err, fs.ErrNotExist) {
 				err = fmt.Errorf("%w; --keys is for the machine that has the CA's key, which is the controller", err)
 			}
@@ -47,8 +51,20 @@ func readAuthority(pki config.PKI) (a backup.Authority, err error) {
 	return backup.Authority{Certificate: string(certificate), Key: string(key)}, err
 }
 
-// restoreAuthority puts the authority of a backup back. Another one is replaced only with force,
-// and its files are kept beside.
+func savedAuthority(authority *certs.Authority) (backup.Authority, error) {
+	keys, err := authority.Keys().PEM()
+	return backup.Authority{Certificate: string(authority.Trusted().PEM()), Key: string(keys)}, err
+}
+
+// succeeds reports whether present has all keys of saved, as it has after any number of rotations.
+func succeeds(present, saved backup.Authority) bool {
+	own, unusable := certs.ParseAuthority([]byte(present.Certificate + present.Key))
+	keys, err := certs.ParseKeyring([]byte(saved.Key))
+	return unusable == nil && err == nil && len(own.Keys().With(keys)) == len(own.Keys())
+}
+
+// restoreAuthority puts the authority of a backup back, unless the machine's has replaced it.
+// Another one is replaced only with force, and its files are kept beside.
 func (e Environment) restoreAuthority(saved *backup.Authority, force bool) error {
 	if saved == nil {
 		return nil
@@ -56,14 +72,14 @@ func (e Environment) restoreAuthority(saved *backup.Authority, force bool) error
 	pki := e.Config.PKI
 	present, err := readAuthority(pki)
 	switch {
-	case err == nil && present == *saved:
+	case err == nil && succeeds(present, *saved):
 		return nil
 	case err == nil && !force:
 		return fmt.Errorf("%w: %s is not the backup's CA, and every certificate of this cluster would have to be reissued: --force replaces it", cluster.ErrConflict, pki.CAFile())
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	certificate, err := certs.ParseCertificate([]byte(saved.Certificate))
+	trusted, err := certs.ParseCertificates([]byte(saved.Certificate))
 	if err != nil {
 		return err
 	}
@@ -75,5 +91,5 @@ func (e Environment) restoreAuthority(saved *backup.Authority, force bool) error
 			return err
 		}
 	}
-	return errors.Join(statefile.Write(pki.CAKeyFile(), []byte(saved.Key), true), certs.SaveCertificate(pki.CAFile(), certificate))
+	return errors.Join(statefile.Write(pki.CAKeyFile(), []byte(saved.Key), true), certs.Trust(trusted).Save(pki.CAFile()))
 }

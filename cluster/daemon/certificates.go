@@ -43,11 +43,11 @@ func (e Environment) identity(certificate, key string, roles ssntp.Role) (ssntp.
 
 // revocations is the cluster's list of revoked certificates, as it is whenever it is asked.
 func (e Environment) revocations(logger *slog.Logger) (*certs.Revocations, error) {
-	authority, err := certs.LoadCertificate(e.Config.PKI.CAFile())
+	trusted, err := certs.FollowTrust(e.Config.PKI.CAFile())
 	if err != nil {
 		return nil, err
 	}
-	return certs.WatchRevocations(e.Config.PKI.Revoked, authority, logger)
+	return certs.FollowRevocations(e.Config.PKI.Revoked, trusted, logger)
 }
 
 // valid says in words what is wrong with a certificate.
@@ -74,7 +74,7 @@ func Revoke(pki config.PKI, names []string) error {
 	}
 	serials := make([]*big.Int, len(names))
 	for i, name := range names {
-		if serials[i], err = serialOf(authority.Certificate, name); err != nil {
+		if serials[i], err = serialOf(authority.Keys(), name); err != nil {
 			return err
 		}
 	}
@@ -83,7 +83,7 @@ func Revoke(pki config.PKI, names []string) error {
 
 // serialOf finds out which certificate of an authority is meant: the one in a file, or that of a
 // serial number in hexadecimal.
-func serialOf(authority *x509.Certificate, name string) (*big.Int, error) {
+func serialOf(keys certs.Keyring, name string) (*big.Int, error) {
 	certificate, err := certs.LoadCertificate(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		serial, ok := new(big.Int).SetString(strings.ReplaceAll(name, ":", ""), 16)
@@ -96,10 +96,10 @@ func serialOf(authority *x509.Certificate, name string) (*big.Int, error) {
 		return nil, err
 	}
 	if certificate.IsCA {
-		return nil, fmt.Errorf("%w: %s is an authority: to part with it, make another one and issue all certificates anew", cluster.ErrInvalid, name)
+		return nil, fmt.Errorf("%w: %s is an authority: replace it with `ciao rotate ca`", cluster.ErrInvalid, name)
 	}
-	if err := certificate.CheckSignatureFrom(authority); err != nil {
-		return nil, fmt.Errorf("%w: %s was not issued by this cluster's authority, which cannot revoke it: %w", cluster.ErrInvalid, name, err)
+	if !keys.Signed(certificate) {
+		return nil, fmt.Errorf("%w: %s was not issued by this cluster's authority, which cannot revoke it", cluster.ErrInvalid, name)
 	}
 	return certificate.SerialNumber, nil
 }

@@ -70,6 +70,8 @@ type archiveFiles struct {
 	db     *store.DB
 	blobs  *blob.Store
 	mirror *mirror.Mirror // nil unless the store is replicated
+	// The files may already have a newer key, which this repository must not get.
+	authority *certs.Authority
 }
 
 // stagedArchive is beside the images, because hard links cannot cross file systems.
@@ -105,7 +107,7 @@ func (f archiveFiles) Fill(ctx context.Context, directory string) error {
 		err = f.blobs.Link(images)
 	}
 	if err == nil {
-		_, err = backupfile.Save(filepath.Join(directory, clusterbackup.StoreName), f.AddAuthority(write))
+		_, err = backupfile.Save(filepath.Join(directory, clusterbackup.StoreName), f.addAuthority(write, func() (backup.Authority, error) { return savedAuthority(f.authority) }))
 	}
 	return cluster.DiskFull(directory, err)
 }

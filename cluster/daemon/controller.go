@@ -24,6 +24,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/notify"
 	"github.com/ciaocloud/ciao/cluster/controller/notify/send"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/controller/rotation"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/scheduler/standby"
@@ -87,11 +88,14 @@ func newControllerDaemon(ctx context.Context, e Environment) (d controllerDaemon
 	if d.revoked, err = e.revocations(d.logger); err != nil {
 		return d, err
 	}
+	if err := d.authority.AdoptRevocations(pki.Revoked); err != nil {
+		d.logger.Warn("cannot sign the list of revoked certificates with the new CA", "error", err)
+	}
 	d.certificate = certificate(certs.Source(pki.CertificateFile(config.APICertificate), pki.KeyFile(config.APICertificate), d.logger))
 	if _, err := d.certificate(); err != nil { // now, rather than at the first call
 		return d, err
 	}
-	d.peers = &http.Client{Transport: stream.Dialer{Roots: d.roots, Certificate: certs.Source(own, key, d.logger), Admit: d.revoked.Check}.HTTP()}
+	d.peers = &http.Client{Transport: stream.Dialer{Roots: d.roots.Clone, Certificate: certs.Source(own, key, d.logger), Admit: d.revoked.Check}.HTTP()}
 	if e.Config.Scheduler.Standby {
 		d.standby = standby.NewLink(func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", e.Config.Scheduler.StandbySocket())
@@ -141,6 +145,7 @@ func (d controllerDaemon) serve(ctx context.Context, listener net.Listener, db *
 	d.logger.Info("controller runs", "api", listener.Addr().String(), "version", d.Version)
 	return together(ctx, slices.Concat(parts, both.replica.parts(), []part{
 		link.Run, both.ShareRevocations,
+		func(ctx context.Context) error { return both.rotation.Run(ctx, d.logger) },
 		func(ctx context.Context) error { return d.recordAdmin(ctx, both.Controller) },
 		func(ctx context.Context) error { return d.lead(ctx, both.leadership, db, link) },
 		func(ctx context.Context) error { return server.Run(ctx, listener) },
@@ -151,8 +156,9 @@ func (d controllerDaemon) serve(ctx context.Context, listener net.Listener, db *
 type halves struct {
 	*controller.Controller
 	*leadership
-	secrets *secret.Vault
-	replica *replica // nil unless the store is replicated
+	secrets  *secret.Vault
+	rotation *rotation.Manager
+	replica  *replica // nil unless the store is replicated
 }
 
 // Receive gives each half its frames.
@@ -186,13 +192,14 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), RevokedFile: e.Config.PKI.Revoked, Disks: e.Config.Storage.Disks(), Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
 		Volatile: e.Config.Controller.Store.Memory, KeepDeleted: e.Config.Controller.KeepsDeleted(),
 	}
-	files := archiveFiles{Environment: e, db: db, blobs: blobs}
+	files := archiveFiles{Environment: e, db: db, blobs: blobs, authority: authority}
 	if both.replica != nil {
 		settings.Mirror, files.mirror = both.replica.images, both.replica.images
 	}
 	if both.Controller, err = controller.New(settings); err != nil {
 		return both, err
 	}
+	both.rotation = &rotation.Manager{Store: db, Authority: authority, Vault: both.secrets, Self: e.ownNode(), Logins: both.OutdatedLogins}
 	both.leadership = &leadership{config: reconciler.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, Address: address, Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(),
 		Lone: e.loneAddresses(), KeepDeleted: e.Config.Controller.KeepsDeleted(),
@@ -262,6 +269,7 @@ func (d controllerDaemon) apiServer(both halves, db *store.DB) (*apiserver.Serve
 		Members:        both.members,
 		Channels:       both.notifications.Manager,
 		Users:          users,
+		Rotation:       both.rotation,
 		Resolver:       net.DefaultResolver,
 		Audit:          audit.New(db, d.logger),
 		Certificate:    d.certificate,

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -28,14 +28,19 @@ const (
 // newMembers assembles the management of the cluster's controllers. r may be nil.
 func (d controllerDaemon) newMembers(db *store.DB, r *replica, revoke func(identity string) error) *members.Manager {
 	m := &members.Manager{
-		Store:        db,
-		Self:         d.ownNode(),
-		Version:      d.Version,
-		Addresses:    d.Config.OwnAddresses(),
-		TimeScale:    d.Config.TimeScale,
-		Unfit:        d.checkPromotable(),
-		AuthorityKey: func() ([]byte, error) { return os.ReadFile(d.Config.PKI.CAKeyFile()) },
-		Revoke:       revoke,
+		Store:     db,
+		Self:      d.ownNode(),
+		Version:   d.Version,
+		Addresses: d.Config.OwnAddresses(),
+		TimeScale: d.Config.TimeScale,
+		Unfit:     d.checkPromotable(),
+		AuthorityKey: func() ([]byte, error) {
+			if state.Recovering(db.Latest(), d.authority) {
+				return nil, state.ErrRecovering
+			}
+			return d.authority.Keys().PEM()
+		},
+		Revoke: revoke,
 	}
 	m.Probe = func(ctx context.Context, address string) (cluster.ControllerReport, error) {
 		switch {

@@ -9,6 +9,8 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -41,8 +43,8 @@ type Role struct {
 // Roles lists all daemons.
 func Roles() []Role {
 	return []Role{
-		{"controller", "Run a controller, which serves the API and manages the cluster's state", runController},
-		{"scheduler", "Run the scheduler, which connects the daemons and places instances", runScheduler},
+		{"controller", "Run a controller, which serves the API and manages the cluster's state", followingAuthority(runController)},
+		{"scheduler", "Run the scheduler, which connects the daemons and places instances", followingAuthority(runScheduler)},
 		{"launcher", "Run a launcher: a node that runs instances", runLauncher},
 		{"cnci", "Run the agent of one CNCI; a launcher starts it", runCNCI},
 		{IngressRole, "Run a node's ingress proxy; a launcher starts it", runIngress},
@@ -89,7 +91,7 @@ func (e Environment) limits() ssntp.Limits { return ssntp.Limits{}.Scale(e.Confi
 
 // client is the configuration of a connection to the scheduler with the named certificate.
 func (e Environment) client(certificate, key string, handler ssntp.Handler, logger *slog.Logger) (ssntp.ClientConfig, error) {
-	roots, err := certs.LoadPool(e.Config.PKI.CAFile())
+	trusted, err := certs.FollowTrust(e.Config.PKI.CAFile())
 	if err != nil {
 		return ssntp.ClientConfig{}, err
 	}
@@ -98,7 +100,14 @@ func (e Environment) client(certificate, key string, handler ssntp.Handler, logg
 		return ssntp.ClientConfig{}, err
 	}
 	return ssntp.ClientConfig{
-		Addresses: e.Config.Scheduler.Addresses, Certificate: certs.Source(certificate, key, logger), Roots: roots, Admit: revoked.Admit,
+		Addresses: e.Config.Scheduler.Addresses, Certificate: certs.Source(certificate, key, logger),
+		CurrentRoots: func() *x509.CertPool { return trusted().Pool() },
+		Admit: func(_ ssntp.Identity, server *x509.Certificate) error {
+			if own, _ := trusted().Split(server); len(own) > 0 && own.IssuerOf(server) == nil {
+				return errors.New("its CA was replaced")
+			}
+			return revoked.Check(server)
+		},
 		Handler: handler, Limits: e.limits(), Logger: logger,
 		More: func() []string { return directory.Schedulers(e.Config) },
 	}, nil

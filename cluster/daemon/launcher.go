@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/cnci"
 	"github.com/ciaocloud/ciao/cluster/driver/vm"
 	"github.com/ciaocloud/ciao/cluster/imagecache"
+	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/launcher/mesh"
 	"github.com/ciaocloud/ciao/cluster/metrics"
@@ -60,13 +62,14 @@ func runLauncher(ctx context.Context, e Environment) error {
 		return err
 	}
 	n.revoked = revoked
-	n.streams = stream.Dialer{Roots: settings.Roots, Certificate: settings.Certificate, Admit: revoked.Check}
+	n.streams = stream.Dialer{Roots: settings.CurrentRoots, Certificate: settings.Certificate, Admit: revoked.Check}
 	if e.Config.Network.Isolated {
 		settings.Dial, n.streams.Transport = network.Dial, network.Dial
 	}
 	if n.link, err = launcher.NewLink(settings); err != nil {
 		return err
 	}
+	n.link.Code = func() cluster.RotationCode { return install.RotationCode(pki) }
 	n.taps = network
 	return n.run(ctx, network, settings.Roles)
 }
@@ -163,6 +166,8 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		MaxParallelStarts: n.Config.Launcher.MaxParallelStarts,
 		Statistics:        time.Duration(n.Config.Launcher.Statistics), GuestGrace: time.Duration(n.Config.Launcher.GuestGrace), TimeScale: n.Config.TimeScale, Logger: n.logger,
 	}
+	rotate, rotator := n.followRotation(drivers)
+	settings.Rotate, parts = rotate, append(parts, rotator)
 	settings.Tunnels, settings.ProbeDisk = n.tunnels(network), launcher.ProbeDisk
 	if settings.Mesh = n.mesh; n.mesh != nil {
 		if settings.Disturbed, err = firewall.Changes(ctx); err != nil {
@@ -231,6 +236,10 @@ func (n node) cncis() (*cnci.Driver, error) {
 	if err != nil {
 		return nil, err
 	}
+	trusted, err := certs.FollowTrust(n.Config.PKI.CAFile())
+	if err != nil {
+		return nil, err
+	}
 	var home func() (*os.File, error) // an isolated node's agents dial as the node does: over the underlay
 	if !n.Config.Network.Isolated {
 		home = func() (*os.File, error) { return netns.Open("") }
@@ -240,6 +249,7 @@ func (n node) cncis() (*cnci.Driver, error) {
 		Instances:  launcher.InstancesDirectory(n.Config.Launcher.Directory),
 		Namespaces: kernel.NewSpaces(kernel.SpacesConfig{Cluster: n.Config.Name, Node: n.id, Parent: n.Config.Network.Underlay, Shared: n.sharesPorts()}),
 		Issuer:     n.link,
+		Authority:  func() *x509.Certificate { return trusted()[0] },
 		Command: func(agent cnci.Agent) ([]string, error) {
 			file, err := n.agentFile(agent)
 			return []string{program, "run", "cnci", "--config", file}, err

@@ -57,6 +57,9 @@ func (d controllerDaemon) runReplicated(ctx context.Context) error {
 		Key:       d.authority.DeriveKey,
 		TimeScale: d.Config.TimeScale,
 	}
+	for _, ca := range d.authority.Active() {
+		settings.Peers.Trusted = append(settings.Peers.Trusted, ca.DeriveKey)
+	}
 	var last *etcdembed.Server // the last member that has started
 	for {
 		member, err := etcdembed.Start(ctx, settings)

@@ -69,7 +69,7 @@ func (e Environment) checkOthersStopped(ctx context.Context, controllers []clust
 		return err
 	}
 	own := certs.Source(pki.CertificateFile(config.ControllerCertificate), pki.KeyFile(config.ControllerCertificate), e.logger())
-	peers := &http.Client{Transport: stream.Dialer{Roots: roots, Certificate: own}.HTTP()}
+	peers := &http.Client{Transport: stream.Dialer{Roots: roots.Clone, Certificate: own}.HTTP()}
 	defer peers.CloseIdleConnections()
 	for _, c := range controllers {
 		if c.Node == e.ownNode() || c.Member == 0 {

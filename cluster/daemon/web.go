@@ -28,6 +28,7 @@ func runWeb(ctx context.Context, e Environment) error {
 	if _, err := os.Stat(e.Config.PKI.CAFile()); err != nil {
 		return fmt.Errorf("%w; copy ca.pem from the controller's machine into pki.directory", err)
 	}
+	parts := []part{e.untilNewAuthority()} // the supervisor restarts it as root
 	access := e.apiClient()
 	access.Anonymous = true
 	anonymous, err := client.New(access)
@@ -52,7 +53,6 @@ func runWeb(ctx context.Context, e Environment) error {
 	if settings.OnIngress() {
 		server.Handler = weblink.Handler(server.Handler)
 	}
-	var parts []part
 	if settings.Certificate != "" {
 		certificate, err := openWebCertificate(settings, logger)
 		if err != nil {

@@ -41,7 +41,7 @@ func (m Machine) verifyPublicAddress(ctx context.Context, had config.Cluster, wa
 // askOtherControllers has another controller connect back to a public address, or to the local one
 // if that is invalid. It repeats the node's join for that, and discards the answer.
 func (m Machine) askOtherControllers(ctx context.Context, had config.Cluster, public netip.Addr) error {
-	authority, err := certs.LoadCertificate(m.pki().CAFile())
+	authority, err := certs.LoadAuthority(m.pki().CAFile(), m.pki().CAKeyFile())
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (m Machine) askOtherControllers(ctx context.Context, had config.Cluster, pu
 	_, err = enrollAnywhere(ctx, Enrollment{
 		Address: others[0], Name: cmp.Or(had.Launcher.Hostname, hostname), PKI: m.pki(),
 		// The node's certificate replaces the token's secret.
-		Token:    cluster.JoinToken{Authority: certs.Inspect(authority).Fingerprint, Secret: "none"},
+		Token:    cluster.JoinToken{Authority: certs.Inspect(authority.Active()[0].Certificate).Fingerprint, Secret: "none"},
 		Underlay: cmp.Or(public, local), UnderlayKind: api.AddressPublic,
 		Listen: func(ctx context.Context) (net.Listener, error) { return m.listenForProbe(ctx, others[0], had) },
 	}, others[1:], scaled(3*dialLimit))

@@ -126,8 +126,13 @@ func (e Enrollment) security(host string) *tls.Config {
 func (e Enrollment) verify(host string, shown []*x509.Certificate) error {
 	stranger := fmt.Errorf("%w: what answers at %s is not this token's cluster, and was not sent the token: check the address, and where the token comes from", cluster.ErrPermission, host)
 	issuer := certs.PinnedIssuer(shown, e.Token.Authority)
-	if issuer == nil {
+	switch {
+	case issuer == nil && len(shown[0].Issuer.OrganizationalUnit) > 0:
+		return fmt.Errorf("%w; a cluster that has replaced its CA needs a new token", stranger)
+	case issuer == nil:
 		return stranger
+	case e.former != nil && !certs.SameCluster(e.former, issuer):
+		return fmt.Errorf("%w: this machine belongs to another cluster, whose CA is in %s: run `ciao leave` first", cluster.ErrConflict, e.PKI.CAFile())
 	}
 	server, roots := shown[0], x509.NewCertPool()
 	roots.AddCert(issuer)

@@ -118,11 +118,14 @@ func Issue(authority *certs.Authority, pki config.PKI, name string, subject func
 		return err
 	}
 	wanted.Names = slices.Compact(slices.Sorted(slices.Values(wanted.Names)))
+	if name == config.APICertificate {
+		authority = authority.Active()[0]
+	}
 	pair, err := authority.Issue(wanted)
 	if err != nil {
 		return err
 	}
-	return pair.Save(certificate, key)
+	return pair.Replace(certificate, key)
 }
 
 // IssueUser makes the file with a user's certificate and key, if it is missing or outdated. Only
@@ -139,14 +142,15 @@ func IssueUser(authority *certs.Authority, file string, subject certs.Subject) e
 	if err != nil {
 		return err
 	}
+	return cluster.Wrap(saveUser(file, pair), "the certificate of %s", subject.User)
+}
+
+func saveUser(file string, pair *certs.Pair) error {
 	text, err := pair.PEM()
 	if err != nil {
 		return err
 	}
-	if err := statefile.Write(file, text, true); err != nil {
-		return fmt.Errorf("the certificate of %s: %w", subject.User, err)
-	}
-	return nil
+	return statefile.Write(file, text, true)
 }
 
 // removeRevokedAdmin makes way for a new admin.pem, so that root on a controller can always regain
@@ -173,5 +177,5 @@ func (m Machine) removeRevokedAdmin(authority *certs.Authority) error {
 // outdated returns whether a certificate is in the last third of its life, or was issued before the
 // authority of a backup was restored.
 func outdated(authority *certs.Authority, c *x509.Certificate) bool {
-	return time.Until(c.NotAfter) < c.NotAfter.Sub(c.NotBefore)/3 || c.CheckSignatureFrom(authority.Certificate) != nil
+	return time.Until(c.NotAfter) < c.NotAfter.Sub(c.NotBefore)/3 || authority.Trusted().IssuerOf(c) == nil
 }

@@ -20,7 +20,7 @@ import (
 // connectLimit is how long one of several controllers may take to accept a connection.
 const connectLimit = 3 * time.Second
 
-// connection calls the API with the certificate of a member's launcher.
+// connection calls the API with the certificate of one of a member's daemons.
 type connection struct {
 	settings  config.Cluster
 	transport *http.Transport
@@ -29,11 +29,15 @@ type connection struct {
 }
 
 func connect(settings config.Cluster) (*connection, error) {
+	return connectAs(settings, config.LauncherCertificate)
+}
+
+func connectAs(settings config.Cluster, certificate string) (*connection, error) {
 	roots, err := certs.LoadPool(settings.PKI.CAFile())
 	if err != nil {
 		return nil, err
 	}
-	own, err := certs.Load(settings.PKI.CertificateFile(config.LauncherCertificate), settings.PKI.KeyFile(config.LauncherCertificate))
+	own, err := certs.Load(settings.PKI.CertificateFile(certificate), settings.PKI.KeyFile(certificate))
 	if err != nil {
 		return nil, err
 	}

@@ -2,15 +2,16 @@ package install
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -36,6 +37,9 @@ type Enrollment struct {
 	// Listen opens a TCP port on which the controller tests a new public address; it may be nil.
 	Listen func(context.Context) (net.Listener, error)
 	PKI    config.PKI // where the machine keeps its key and certificates
+
+	// former is the machine's CA if the token names another, which may have replaced it.
+	former *x509.Certificate
 }
 
 // Membership is what the cluster has answered. Nothing of it is written before Save.
@@ -49,7 +53,8 @@ type Membership struct {
 	network     map[string]any // further keys of that section, which are the machine's own
 	enrollment  Enrollment
 	certificate *x509.Certificate // of the launcher
-	authority   *x509.Certificate
+	key         crypto.Signer
+	trusted     certs.Trust
 }
 
 // Enroll asks the cluster to make this machine a node. It writes only the machine's key, which the
@@ -78,10 +83,10 @@ func Enroll(ctx context.Context, e Enrollment) (*Membership, error) {
 		return nil, err
 	}
 	m := &Membership{
-		Node: joined.Node, Again: joined.Again, Settings: joined.Settings, ClockSkew: time.Since(joined.Time), enrollment: e, answer: joined,
+		Node: joined.Node, Again: joined.Again, Settings: joined.Settings, ClockSkew: time.Since(joined.Time), enrollment: e, answer: joined, key: key,
 		network: map[string]any{},
 	}
-	if m.authority, err = certs.ParseCertificate([]byte(joined.Authority)); err != nil {
+	if m.trusted, err = certs.ParseCertificates([]byte(cmp.Or(joined.Authorities, joined.Authority))); err != nil {
 		return nil, err
 	}
 	if m.certificate, err = certs.ParseCertificate([]byte(joined.Certificate)); err != nil {
@@ -90,25 +95,38 @@ func Enroll(ctx context.Context, e Enrollment) (*Membership, error) {
 	return m, m.check(key)
 }
 
-// checkAuthority refuses a machine that belongs to another cluster.
-func (e Enrollment) checkAuthority() error {
-	present, err := certs.LoadCertificate(e.PKI.CAFile())
+// checkAuthority notes whether the machine's certificate is of another CA than the token's.
+func (e *Enrollment) checkAuthority() error {
+	present, err := certs.LoadTrust(e.PKI.CAFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if certs.Inspect(present).Fingerprint != e.Token.Authority {
-		return fmt.Errorf("%w: this machine belongs to another cluster, whose CA is in %s: run `ciao leave` first", cluster.ErrConflict, e.PKI.CAFile())
+	own, err := certs.LoadCertificate(e.PKI.CertificateFile(config.LauncherCertificate))
+	at := slices.IndexFunc(present, e.pins)
+	// A machine that was skipped during a rotation may trust the new CA already.
+	if at < 0 || err == nil && own.CheckSignatureFrom(present[at]) != nil && own.NotBefore.Before(present[at].NotBefore) {
+		e.former = present[0]
 	}
 	return nil
+}
+
+// pins reports whether the token names a CA.
+func (e Enrollment) pins(ca *x509.Certificate) bool {
+	return certs.Inspect(ca).Fingerprint == e.Token.Authority
 }
 
 // key reads the launcher's key, or makes one. It is on disk before anybody hears of it: the cluster
 // knows the machine by it.
 func (e Enrollment) key() (crypto.Signer, error) {
 	file := e.PKI.KeyFile(config.LauncherCertificate)
+	if own, err := certs.Load(e.PKI.CertificateFile(config.LauncherCertificate), file); err == nil && e.former != nil {
+		return certs.NewKey() // the cluster knows the machine by its former certificate
+	} else if err == nil {
+		return own.Key, nil
+	}
 	key, err := certs.LoadKey(file)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
@@ -129,12 +147,12 @@ func (m *Membership) check(key crypto.Signer) error {
 		return err
 	}
 	switch {
-	case certs.Inspect(m.authority).Fingerprint != m.enrollment.Token.Authority:
+	case !slices.ContainsFunc(m.trusted, m.enrollment.pins):
 		err = errors.New("the CA does not match the token")
 	case !bytes.Equal(own, m.certificate.RawSubjectPublicKeyInfo):
 		err = errors.New("the certificate is for another key")
-	default:
-		err = m.certificate.CheckSignatureFrom(m.authority)
+	case m.trusted.IssuerOf(m.certificate) == nil:
+		err = errors.New("the certificate is of another CA")
 	}
 	return cluster.Wrap(err, "the cluster's answer cannot be used")
 }

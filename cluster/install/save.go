@@ -34,6 +34,11 @@ func (m *Membership) Save(file, first string) error {
 			return err
 		}
 	}
+	if m.enrollment.former != nil { // the rotation that it has missed may have been after a theft
+		if err := os.RemoveAll(settings.Launcher.WireGuardKeyFile()); err != nil {
+			return err
+		}
+	}
 	return m.SaveCertificates()
 }
 
@@ -41,8 +46,10 @@ func (m *Membership) Save(file, first string) error {
 // launcher's certificate. It is for callers that have written the cluster file themselves.
 func (m *Membership) SaveCertificates() error {
 	pki := m.enrollment.PKI
-	if had, err := certs.LoadCertificate(pki.CAFile()); err != nil || !had.Equal(m.authority) { // a new file restarts daemons
-		if err := certs.SaveCertificate(pki.CAFile(), m.authority); err != nil {
+	had, _ := certs.LoadTrust(pki.CAFile()) // a new machine has none
+	// During a rotation, the machine may be a step ahead of the controller that has answered.
+	if own, foreign := had.Split(m.certificate); !m.answer.Rotating || own.IssuerOf(m.certificate) == nil {
+		if err := append(m.trusted, foreign...).Save(pki.CAFile()); err != nil {
 			return err
 		}
 	}
@@ -53,7 +60,8 @@ func (m *Membership) SaveCertificates() error {
 	if err := statefile.SyncDirectory(pki.Directory); err != nil {
 		return err
 	}
-	return errors.Join(certs.SaveCertificate(pki.CertificateFile(config.LauncherCertificate), m.certificate), statefile.SyncDirectory(pki.Directory))
+	pair := certs.Pair{Certificate: m.certificate, Key: m.key}
+	return errors.Join(pair.Replace(pki.CertificateFile(config.LauncherCertificate), pki.KeyFile(config.LauncherCertificate)), statefile.SyncDirectory(pki.Directory))
 }
 
 // saveRevoked writes the list of revoked certificates, unless the machine has a newer one.
@@ -65,7 +73,7 @@ func (m *Membership) saveRevoked() error {
 	if name == "" {
 		name = filepath.Join(m.enrollment.PKI.Directory, "revoked.pem")
 	}
-	list, err := certs.WatchRevocations(name, m.authority, slog.New(slog.DiscardHandler))
+	list, err := certs.FollowRevocations(name, func() certs.Trust { return m.trusted }, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

@@ -62,10 +62,17 @@ func (t *task) erase(ctx context.Context, order api.TaskOrder) error {
 	return os.RemoveAll(promotionFile(settings.PKI))
 }
 
-// stopController removes the CA's key and the certificates of the controller and the scheduler,
-// which stops them. The key goes first, so that `ciao init` cannot issue them again.
+// stopController stops the controller and the scheduler for good.
 func (t *task) stopController(ctx context.Context, settings config.Cluster) error {
-	pki := settings.PKI
+	if err := removeControllerKeys(settings.PKI); err != nil {
+		return err
+	}
+	return t.site.apply(ctx)
+}
+
+// removeControllerKeys removes the CA's key, and the certificates for which the controller and the
+// scheduler are started. The key goes first, so that `ciao init` cannot issue them again.
+func removeControllerKeys(pki config.PKI) error {
 	files := []string{pki.CAKeyFile(), pki.AdminFile()}
 	for _, name := range []string{config.ControllerCertificate, config.SchedulerCertificate, config.APICertificate} {
 		files = append(files, pki.CertificateFile(name), pki.KeyFile(name))
@@ -75,10 +82,7 @@ func (t *task) stopController(ctx context.Context, settings config.Cluster) erro
 			return err
 		}
 	}
-	if err := statefile.SyncDirectory(pki.Directory); err != nil {
-		return err
-	}
-	return t.site.apply(ctx)
+	return statefile.SyncDirectory(pki.Directory)
 }
 
 // eraseData removes the store, the images and the caches of a stopped controller.

@@ -2,8 +2,6 @@ package install
 
 import (
 	"context"
-	"crypto"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -126,24 +124,24 @@ func (t *task) join(ctx context.Context, order api.TaskOrder) error {
 	if settings, err = WriteClusterFile(t.member.ClusterFile(), text); err != nil {
 		return err
 	}
-	if err := certs.SaveKey(settings.PKI.CAKeyFile(), authority.Key); err != nil {
+	if err := authority.Keys().Save(settings.PKI.CAKeyFile()); err != nil {
 		return err
 	}
 	return t.certifyAndStart(ctx, settings, order.Settings.APINames)
 }
 
 // verifiedAuthority returns the key of an invitation, if it is that of the machine's CA.
-func verifiedAuthority(pki config.PKI, key string) (*certs.Pair, error) {
+func verifiedAuthority(pki config.PKI, key string) (*certs.Authority, error) {
 	certificate, err := os.ReadFile(pki.CAFile())
 	if err != nil {
 		return nil, err
 	}
-	pair, err := tls.X509KeyPair(certificate, []byte(key))
+	authority, err := certs.ParseAuthority(append(certificate, "\n"+key...))
 	if err != nil {
 		return nil, fmt.Errorf("%w: the cluster's key does not belong to the CA in %s (%w); run `ciao leave`, and join again",
 			cluster.ErrConflict, pki.CAFile(), err)
 	}
-	return &certs.Pair{Certificate: pair.Leaf, Key: pair.PrivateKey.(crypto.Signer)}, nil
+	return authority, nil
 }
 
 // begin stops the controller of an earlier promotion, whose identities may be revoked and whose

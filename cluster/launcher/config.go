@@ -58,6 +58,9 @@ type Config struct {
 	// Controllers is called whenever the leader sends the controllers' addresses and the machine's
 	// task. Later frames wait for it. nil ignores them.
 	Controllers func(payload.Controllers)
+	// Rotate is called when the machine should take a step in replacing the CA. It must not wait,
+	// and may be nil.
+	Rotate func()
 	// Revocations takes lists of revoked certificates; nil ignores them.
 	Revocations Revocations
 	// Storage keeps the node's own volumes; nil if the node has none.

@@ -15,6 +15,9 @@ import (
 // Link connects a launcher to the rest of the cluster. It exists before the launcher, because
 // drivers may need it to get certificates. Its methods may be called from many goroutines.
 type Link struct {
+	// Code, if it is set before the first request, authenticates certificate requests.
+	Code func() cluster.RotationCode
+
 	client   *ssntp.Client
 	launcher atomic.Pointer[Launcher] // set before the client runs
 	requests sync.Map                 // of certificates: a chan payload.Certificate by instance, or node
@@ -67,6 +70,9 @@ func (l *Link) Renew(ctx context.Context, present, csr []byte) ([]byte, error) {
 }
 
 func (l *Link) request(ctx context.Context, wanted payload.CertificateRequest) ([]byte, error) {
+	if l.Code != nil {
+		wanted.Proof = l.Code().Prove(wanted.CSR)
+	}
 	answer := make(chan payload.Certificate, 1)
 	if _, asked := l.requests.LoadOrStore(wanted.Instance, answer); asked {
 		return nil, fmt.Errorf("%w: a request for a certificate for %s is already in progress; try again later", cluster.ErrUnavailable, wanted.Instance)

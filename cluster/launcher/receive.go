@@ -40,6 +40,9 @@ func (l *Launcher) receive(f ssntp.Frame) {
 			if c.Mesh != nil && l.config.Mesh != nil {
 				l.config.Mesh.Take(*c.Mesh)
 			}
+			if c.Rotate && l.config.Rotate != nil {
+				l.config.Rotate()
+			}
 			l.updateSubnets(c.Subnets)
 		})
 	case ssntp.Certificate:

@@ -69,7 +69,7 @@ func AfterDemotion(all []api.Controller) (lines []string) {
 	for _, c := range all {
 		if c.Role == cluster.ControllerRemoved {
 			lines = append(lines, fmt.Sprintf("warning: %s keeps the CA's key and a copy of the store until its node connects and erases them; "+
-				"if it is lost, run `ciao delete node %[1]s`", c.Name))
+				"if it is lost or stolen, run `ciao revoke node %[1]s`, `ciao evacuate --lost --restore %[1]s`, and then `ciao delete node %[1]s`", c.Name))
 		}
 	}
 	return append(lines, tolerance(all))

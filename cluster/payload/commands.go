@@ -178,6 +178,8 @@ type Configure struct {
 	Controllers *Controllers `cbor:"3,keyasint,omitempty"`
 	// for nodes with cluster.FeatureMesh
 	Mesh *Mesh `cbor:"4,keyasint,omitempty"`
+	// for nodes with cluster.FeatureRotation: the API has an order for the replacement of the CA
+	Rotate bool `cbor:"5,keyasint,omitempty"`
 }
 
 // Controllers tells a node where all controllers and schedulers are, each as host:port.

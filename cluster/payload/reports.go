@@ -244,6 +244,8 @@ type CertificateRequest struct {
 	// the node's present certificate, DER, which says what the authority has granted it; empty for
 	// a CNCI
 	Present []byte `cbor:"3,keyasint,omitempty"`
+	// authenticates CSR with the machine's cluster.RotationCode, if it has one
+	Proof []byte `cbor:"4,keyasint,omitempty"`
 }
 
 // NodeConnected says that a node has connected (scheduler → controllers). The body names the node,

@@ -104,6 +104,9 @@ func NewTable[T any](name string, key func(T) string, indexes ...Index[T]) *Tabl
 // Name of the table.
 func (t *Table[T]) Name() string { return t.def.name }
 
+// KeyOf returns the key of a row.
+func (t *Table[T]) KeyOf(row T) string { return t.key(row) }
+
 func (t *Table[T]) definition() *tableDef { return t.def }
 
 func (t *Table[T]) value(r *row) T { return *r.value.(*T) }

@@ -201,7 +201,7 @@ func TestWebSocket(t *testing.T) {
 		t.Fatal("the test server's client has no transport")
 	}
 	dialling, done := context.WithCancel(t.Context())
-	conn, _, err := stream.Dial(dialling, &http.Client{Transport: stream.HTTP1(transport)}, server.URL, nil)
+	conn, _, err := stream.Dial(dialling, &http.Client{Transport: transport}, server.URL, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +231,7 @@ func TestRefusedDialLeavesNoConnection(t *testing.T) {
 	defer server.Close()
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
-	dialer := stream.Dialer{Roots: roots, Certificate: func() (*tls.Certificate, error) { return &tls.Certificate{}, nil }}
+	dialer := stream.Dialer{Roots: roots.Clone, Certificate: func() (*tls.Certificate, error) { return &tls.Certificate{}, nil }}
 	if _, err := dialer.Dial(t.Context(), server.Listener.Addr().String(), "x", "secret"); !errors.Is(err, cluster.ErrUnavailable) {
 		t.Fatal(err)
 	}
@@ -251,7 +251,7 @@ func TestNodeRefusesARevokedController(t *testing.T) {
 	roots.AddCert(server.Certificate())
 	revoked := errors.New("revoked")
 	dialer := stream.Dialer{
-		Roots: roots, Certificate: func() (*tls.Certificate, error) { return &tls.Certificate{}, nil },
+		Roots: roots.Clone, Certificate: func() (*tls.Certificate, error) { return &tls.Certificate{}, nil },
 		Admit: func(certificate *x509.Certificate) error {
 			if certificate.Equal(server.Certificate()) {
 				return revoked

@@ -57,18 +57,6 @@ func Dial(ctx context.Context, client *http.Client, url string, header http.Head
 	return made, nil, err
 }
 
-// HTTP1 copies a transport and limits it to HTTP/1.1, because WebSockets need that.
-func HTTP1(transport *http.Transport) *http.Transport {
-	own := transport.Clone()
-	own.Protocols = new(http.Protocols)
-	own.Protocols.SetHTTP1(true)
-	own.ForceAttemptHTTP2 = false
-	if own.TLSClientConfig != nil {
-		own.TLSClientConfig.NextProtos = []string{"http/1.1"}
-	}
-	return own
-}
-
 func (s socket) Read(ctx context.Context) (Message, error) {
 	kind, data, err := s.conn.Read(ctx)
 	switch {
@@ -124,7 +112,7 @@ func SecretOf(r *http.Request) string {
 
 // Dialer connects a node to controllers.
 type Dialer struct {
-	Roots *x509.CertPool // authorities of the controllers' certificates
+	Roots func() *x509.CertPool // authorities of the controllers' certificates; asked each time
 	// the node's own; asked each time, so that it can be renewed
 	Certificate func() (*tls.Certificate, error)
 	// may refuse a valid certificate of a controller, for example a revoked one; nil admits all
@@ -135,7 +123,7 @@ type Dialer struct {
 
 // Dial joins the stream that the controller at address (host:port) has opened for this node.
 func (d Dialer) Dial(ctx context.Context, address, id, secret string) (Conn, error) {
-	own := HTTP1(d.HTTP())
+	own := d.HTTP()
 	// otherwise the connection on which a controller refused would stay open until that closes it
 	defer own.CloseIdleConnections()
 	conn, _, err := Dial(ctx, &http.Client{Transport: own}, "https://"+address+Path+id, http.Header{"Authorization": {secretPrefix + secret}})
@@ -147,18 +135,31 @@ func (d Dialer) Dial(ctx context.Context, address, id, secret string) (Conn, err
 
 // HTTP returns a client for other requests to controllers, with the same checks. The caller closes
 // its idle connections.
-func (d Dialer) HTTP() *http.Transport {
-	transport := &http.Transport{TLSClientConfig: &tls.Config{
-		MinVersion: tls.VersionTLS13, RootCAs: d.Roots,
+func (d Dialer) HTTP() *http.Transport { return &http.Transport{DialTLSContext: d.dialTLS} }
+
+func (d Dialer) dialTLS(ctx context.Context, network, address string) (plain net.Conn, err error) {
+	// A dial outlives its request, and a frozen controller accepts connections without answering.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if d.Transport != nil {
+		plain, err = d.Transport(ctx, address)
+	} else {
+		plain, err = new(net.Dialer).DialContext(ctx, network, address)
+	}
+	if err != nil {
+		return nil, err
+	}
+	host, _, _ := net.SplitHostPort(address) // it has just been dialled
+	conn := tls.Client(plain, &tls.Config{
+		MinVersion: tls.VersionTLS13, RootCAs: d.Roots(), ServerName: host,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return d.Certificate() },
 		VerifyConnection:     d.admit,
-	}}
-	// A dial outlives its request, and a frozen controller accepts connections without answering.
-	transport.TLSHandshakeTimeout = time.Minute
-	if d.Transport != nil {
-		transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return d.Transport(ctx, address) }
+	})
+	if err := conn.HandshakeContext(ctx); err != nil {
+		plain.Close()
+		return nil, err
 	}
-	return transport
+	return conn, nil
 }
 
 // admit checks a controller whose certificate is valid.

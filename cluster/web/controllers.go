@@ -93,7 +93,7 @@ func promoteNodes(r *request) (outcome, error) {
 			Title: "Promote " + count(len(names), "node") + "?",
 			Text: "A promoted machine gets the private key of the cluster's CA, and a copy of the store with all tenants' secrets and images. " +
 				"Whoever is root there, or reads its disk, controls the cluster. " +
-				"The key cannot be changed, so the disk stays sensitive after a demotion. " +
+				"The disk stays sensitive after a demotion. " +
 				"At the first promotion, the present controller restarts once; instances keep running.",
 			Items:   names,
 			Button:  "Promote",
@@ -116,7 +116,7 @@ func demoteController(r *request) (outcome, error) {
 			Title: "Demote " + name + "?",
 			Text: "The machine stays a node, and its instances keep running. Its controller, scheduler and web UI stop, " +
 				"and it erases the CA's key, its copy of the store and its uploaded images. A machine that is down erases them when it returns. " +
-				"The key cannot be changed, so its disk stays sensitive. " +
+				"Its disk stays sensitive, because erased files can be recovered. " +
 				"With fewer than three voters, the cluster does not survive the loss of one.",
 			Button:  "Demote",
 			Cancel:  "/controllers",

@@ -21,7 +21,7 @@ var subjects = []struct{ title, folder, patterns string }{
 	{"Controller: node maintenance and failure", "cluster/controller", "failover move/… recovery replacement"},
 	{"Controller: status and queries", "cluster/controller", "attention catalog explain history notify/… survey"},
 	{"Controller: users", "cluster/controller", "audit user"},
-	{"Controller: replication and its store", "cluster/controller", "election members/… storeguard volatile"},
+	{"Controller: replication and its store", "cluster/controller", "election members/… rotation storeguard volatile"},
 	{"Store", "cluster", "backupfile blob/… store/…"},
 	{"Scheduler and protocol", "", "cluster/payload cluster/scheduler/… ssntp/…"},
 	{"Nodes: instances", "cluster", "driver/… health imagearchive imagecache launcher/…"},

@@ -25,7 +25,7 @@ import (
 // sample has one fault of an engine, a CNCI, a link and a disk.
 const sample = "dead-engine/update/singleton frozen-cnci/backup/gateway cut-link/move/leader-gateway full-disk/evacuate/leader"
 
-const rentedSample = "dead-proxy/upgrade/leader blocked-udp/update/gateway-database dead-cnci/replace/gateway"
+const rentedSample = "dead-proxy/upgrade/leader blocked-udp/update/gateway-database dead-cnci/replace/gateway cut-link/rotate/leader-gateway"
 
 // TestMachineDrill plays a few rounds, or those in CIAO_DRILL_ROUNDS.
 //

@@ -30,7 +30,7 @@ type operation struct {
 
 // operations prepare an operation while the cluster is still healthy.
 var operations = map[string]func(context.Context, *round) (*operation, error){
-	"update": update, "backup": backup, "move": move, "evacuate": evacuate, "replace": replace, "upgrade": upgrade,
+	"update": update, "backup": backup, "move": move, "evacuate": evacuate, "replace": replace, "upgrade": upgrade, "rotate": rotate,
 }
 
 // run continues with the first step that has not succeeded.

@@ -24,7 +24,7 @@ func plan(seed uint64) (all [shards][]scenario) {
 	operationNames := shuffled(random, slices.Sorted(maps.Keys(operations)))
 	for i, name := range shuffled(random, slices.Sorted(maps.Keys(faults))) {
 		roles := shuffled(random, faults[name].roles)
-		for shard, offset := range [shards]int{0, 1, 3} { // these give six different triples
+		for shard, offset := range [shards]int{0, 1, 3} { // these give seven different triples
 			all[shard] = append(all[shard], scenario{name, operationNames[(i+offset)%len(operationNames)], roles[shard%len(roles)]})
 		}
 	}

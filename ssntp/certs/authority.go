@@ -13,7 +13,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
@@ -40,7 +39,8 @@ func backdate(lifetime time.Duration) time.Duration {
 // Authority signs certificates. It is safe for use by several goroutines.
 type Authority struct {
 	Certificate *x509.Certificate
-	key         crypto.Signer
+	key         Key
+	all         *generations
 }
 
 // NewAuthority makes a self-signed authority with a new key. A zero lifetime means
@@ -49,6 +49,10 @@ func NewAuthority(name string, lifetime time.Duration) (*Authority, error) {
 	if name == "" {
 		return nil, errors.New("certs: an authority needs a name")
 	}
+	return newAuthority(pkix.Name{CommonName: name}, lifetime)
+}
+
+func newAuthority(name pkix.Name, lifetime time.Duration) (*Authority, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
@@ -57,7 +61,7 @@ func NewAuthority(name string, lifetime time.Duration) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	template.Subject = pkix.Name{CommonName: name}
+	template.Subject = name
 	template.IsCA = true
 	template.MaxPathLenZero = true
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
@@ -65,42 +69,47 @@ func NewAuthority(name string, lifetime time.Duration) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Authority{Certificate: certificate, key: key}, nil
+	return authorityOf(Trust{certificate}, Keyring{{signer: key}})
 }
 
-// LoadAuthority reads an authority from PEM files.
+func authorityOf(trusted Trust, keys Keyring) (*Authority, error) {
+	key, found := keys.Find(trusted[0])
+	switch {
+	case !found:
+		return nil, errOtherKey
+	case !trusted[0].IsCA:
+		return nil, errors.New("it is not an authority: it cannot sign certificates")
+	}
+	trusted, _ = trusted.Split(trusted[0])
+	return &Authority{trusted[0], key, &generations{trusted, keys}}, nil
+}
+
+// LoadAuthority reads an authority from PEM files, which are a [Trust] and a [Keyring].
 func LoadAuthority(certFile, keyFile string) (*Authority, error) {
-	pair, err := Load(certFile, keyFile)
-	if err != nil {
-		return nil, err
-	}
-	if !pair.Certificate.IsCA {
-		return nil, fmt.Errorf("certs: %s is not an authority: it cannot sign certificates", certFile)
-	}
-	return &Authority{Certificate: pair.Certificate, key: pair.Key}, nil
+	return loadFiles(certFile, keyFile, authorityOf)
 }
 
-// Save writes the authority to PEM files, the key with mode 0600.
+// Save writes the authority to PEM files, the keys first and with mode 0600.
 func (a *Authority) Save(certFile, keyFile string) error {
-	return (&Pair{Certificate: a.Certificate, Key: a.key}).Save(certFile, keyFile)
+	if err := a.all.keys.Save(keyFile); err != nil {
+		return err
+	}
+	return a.all.trusted.Save(certFile)
 }
 
-// PEM returns the authority's certificate followed by its key. It is a secret.
+// PEM returns the authority's certificates followed by its keys. It is a secret.
 func (a *Authority) PEM() ([]byte, error) {
-	return (&Pair{Certificate: a.Certificate, Key: a.key}).PEM()
+	keys, err := a.all.keys.PEM()
+	return append(a.all.trusted.PEM(), keys...), err
 }
 
 // ParseAuthority reads what [Authority.PEM] returns.
 func ParseAuthority(b []byte) (*Authority, error) {
-	pair, err := tls.X509KeyPair(b, b)
+	authority, err := parseFiles(b, b, authorityOf)
 	if err != nil {
 		return nil, fmt.Errorf("certs: read an authority: %w", err)
 	}
-	key, ok := pair.PrivateKey.(crypto.Signer)
-	if !ok || !pair.Leaf.IsCA {
-		return nil, errors.New("certs: read an authority: it cannot sign certificates")
-	}
-	return &Authority{Certificate: pair.Leaf, key: key}, nil
+	return authority, nil
 }
 
 // PinnedIssuer returns the CA with the given [Summary.Fingerprint] from the chain that a TLS peer
@@ -113,14 +122,10 @@ func PinnedIssuer(chain []*x509.Certificate, fingerprint string) *x509.Certifica
 	return chain[at]
 }
 
-// Pool verifies peers against this authority alone.
-func (a *Authority) Pool() *x509.CertPool {
-	pool := x509.NewCertPool()
-	pool.AddCert(a.Certificate)
-	return pool
-}
+// Pool verifies peers against the [Authority.Trusted] CAs.
+func (a *Authority) Pool() *x509.CertPool { return a.all.trusted.Pool() }
 
-// Check returns an error unless this authority has issued a certificate that is valid now.
+// Check returns an error unless a trusted CA has issued a certificate that is valid now.
 func (a *Authority) Check(c *x509.Certificate) error {
 	_, err := c.Verify(x509.VerifyOptions{Roots: a.Pool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	return err

@@ -12,8 +12,13 @@ import (
 // DeriveKey returns a 256-bit key for one purpose, derived from the CA's private key by HKDF-SHA256
 // (RFC 5869). It does not depend on the certificate, or on how the private key is encoded.
 func (a *Authority) DeriveKey(purpose string) (key []byte, err error) {
+	return a.key.DeriveKey(purpose)
+}
+
+// DeriveKey is [Authority.DeriveKey].
+func (k Key) DeriveKey(purpose string) (key []byte, err error) {
 	var material []byte
-	switch private := a.key.(type) {
+	switch private := k.signer.(type) {
 	case *ecdsa.PrivateKey:
 		material, err = private.Bytes()
 	case ed25519.PrivateKey:

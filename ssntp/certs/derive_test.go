@@ -15,7 +15,7 @@ func TestDerivedKeyNeverChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "328124524ef80c3d55619ba192cbedcd81bc4269de2f795cc0f467124f4e8daf"
-	if key, err := (&Authority{key: private}).DeriveKey("purpose"); err != nil || hex.EncodeToString(key) != want {
+	if key, err := (&Authority{key: Key{signer: private}}).DeriveKey("purpose"); err != nil || hex.EncodeToString(key) != want {
 		t.Errorf("got %x, %v; want %s", key, err, want)
 	}
 }

@@ -1,11 +1,13 @@
 package certs
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -47,30 +49,45 @@ func (p *Pair) PEM() ([]byte, error) {
 }
 
 // SaveKey writes a private key as PKCS #8 with mode 0600.
-func SaveKey(file string, key crypto.Signer) error {
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return fmt.Errorf("certs: encode a key: %w", err)
-	}
-	return writeFile(file, encodePEM(pemKey, der), 0o600)
-}
+func SaveKey(file string, key crypto.Signer) error { return Keyring{{signer: key}}.Save(file) }
 
 // SaveCertificate writes a certificate with mode 0644.
 func SaveCertificate(file string, certificate *x509.Certificate) error {
 	return writeFile(file, encodePEM(pemCertificate, certificate.Raw), 0o644)
 }
 
+var errOtherKey = errors.New("the private key does not match the certificate")
+
 // Load reads a certificate and its key, and checks that they belong together.
 func Load(certFile, keyFile string) (*Pair, error) {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	return loadFiles(certFile, keyFile, func(chain Trust, keys Keyring) (*Pair, error) {
+		key, found := keys.Find(chain[0])
+		if !found {
+			return nil, errOtherKey
+		}
+		return &Pair{Certificate: chain[0], Key: key.signer}, nil
+	})
+}
+
+func loadFiles[T any](certFile, keyFile string, combine func(Trust, Keyring) (*T, error)) (loaded *T, err error) {
+	certificates, noCertificates := os.ReadFile(certFile)
+	keys, noKeys := os.ReadFile(keyFile)
+	if err = cmp.Or(noCertificates, noKeys); err == nil {
+		loaded, err = parseFiles(certificates, keys, combine)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("certs: load %s and %s: %w", certFile, keyFile, err)
 	}
-	key, ok := pair.PrivateKey.(crypto.Signer)
-	if !ok {
-		return nil, fmt.Errorf("certs: %s holds a key that cannot sign", keyFile)
+	return loaded, nil
+}
+
+func parseFiles[T any](certificates, keys []byte, combine func(Trust, Keyring) (*T, error)) (*T, error) {
+	all, badCertificates := ParseCertificates(certificates)
+	ring, badKeys := ParseKeyring(keys)
+	if err := cmp.Or(badCertificates, badKeys); err != nil {
+		return nil, err
 	}
-	return &Pair{Certificate: pair.Leaf, Key: key}, nil
+	return combine(all, ring)
 }
 
 // LoadKey reads a private key in PKCS #8.

@@ -52,14 +52,14 @@ func (f forks) encode() (b []byte) {
 	return b
 }
 
-func loadRevocations(file string, authority *x509.Certificate) (forks, error) {
+func loadRevocations(file string, trusted Trust) (forks, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("certs: read revoked certificates: %w", err)
 	}
 	var lists forks
 	for _, der := range revocationBlocks(b) {
-		list, err := parseRevocations(file, der, authority)
+		list, err := parseRevocations(file, der, trusted.kept)
 		if err != nil {
 			return nil, err
 		}
@@ -81,13 +81,13 @@ func revocationBlocks(b []byte) (all [][]byte) {
 	return all
 }
 
-func parseRevocations(source string, der []byte, authority *x509.Certificate) (*x509.RevocationList, error) {
+func parseRevocations(source string, der []byte, check func(*x509.RevocationList) error) (*x509.RevocationList, error) {
 	list, err := x509.ParseRevocationList(der)
 	if err != nil {
 		return nil, fmt.Errorf("certs: %s is not a list of revoked certificates: %w", source, err)
 	}
-	if err := list.CheckSignatureFrom(authority); err != nil {
-		return nil, fmt.Errorf("certs: the list in %s is not of the authority %q: %w", source, authority.Subject.CommonName, err)
+	if err := check(list); err != nil {
+		return nil, fmt.Errorf("certs: the list in %s is not of %w", source, err)
 	}
 	if list.Number == nil {
 		list.Number = new(big.Int)

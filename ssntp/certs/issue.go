@@ -79,13 +79,15 @@ func (a *Authority) Sign(request []byte, s Subject) ([]byte, error) {
 	return encodePEM(pemCertificate, certificate.Raw), nil
 }
 
-// Renew makes the successor of a certificate that this authority has issued, for the same holder
-// and key.
-func (a *Authority) Renew(c *x509.Certificate) (*x509.Certificate, error) {
-	if err := c.CheckSignatureFrom(a.Certificate); err != nil {
-		return nil, fmt.Errorf("certs: renew the certificate of %q, which the authority %q did not issue: %w", c.Subject.CommonName, a.Certificate.Subject.CommonName, err)
+// Renew makes the successor of a certificate, for the same holder and key. It is signed by the same
+// CA, which must be an [Authority.Active] one.
+func (a *Authority) Renew(c *x509.Certificate) (_ *x509.Certificate, err error) {
+	for _, issuer := range a.Active() {
+		if err = c.CheckSignatureFrom(issuer.Certificate); err == nil {
+			return issuer.sign(SubjectOf(c), c.PublicKey)
+		}
 	}
-	return a.sign(SubjectOf(c), c.PublicKey)
+	return nil, fmt.Errorf("certs: renew the certificate of %q, which the authority %q did not issue: %w", c.Subject.CommonName, a.Certificate.Subject.CommonName, err)
 }
 
 func (a *Authority) sign(s Subject, public crypto.PublicKey) (*x509.Certificate, error) {
@@ -101,7 +103,7 @@ func (a *Authority) sign(s Subject, public crypto.PublicKey) (*x509.Certificate,
 		return nil, err
 	}
 	s.fill(template)
-	return create(template, a.Certificate, public, a.key)
+	return create(template, a.Certificate, public, a.key.signer)
 }
 
 func (s *Subject) validate() error {

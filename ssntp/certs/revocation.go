@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -37,7 +36,7 @@ func (a *Authority) Revoke(file string, serials ...*big.Int) error {
 		return err
 	}
 	defer unlock()
-	old, err := loadRevocations(file, a.Certificate)
+	old, err := loadRevocations(file, a.all.trusted)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -66,7 +65,7 @@ func (a *Authority) Revoke(file string, serials ...*big.Int) error {
 	for _, serial := range serials {
 		add(serial, now)
 	}
-	der, err := x509.CreateRevocationList(rand.Reader, list, a.Certificate, a.key)
+	der, err := x509.CreateRevocationList(rand.Reader, list, a.Certificate, a.key.signer)
 	if err != nil {
 		return fmt.Errorf("certs: sign a list of revoked certificates: %w", err)
 	}
@@ -117,9 +116,9 @@ func lockList(file string) (unlock func(), err error) {
 // Revocations is an authority's list of revoked certificates, in a file that may be replaced. Its
 // methods may be called from any goroutine.
 type Revocations struct {
-	file      string
-	authority *x509.Certificate
-	logger    *slog.Logger
+	file    string
+	trusted func() Trust
+	logger  *slog.Logger
 
 	mu sync.Mutex
 	// of the file that was read last, even if it was unusable; nil if there was none
@@ -132,7 +131,12 @@ type Revocations struct {
 // file, or one of another authority, is an error here. Later it is only logged, and the previous
 // list stays in force.
 func WatchRevocations(file string, authority *x509.Certificate, logger *slog.Logger) (*Revocations, error) {
-	r := &Revocations{file: file, authority: authority, logger: logger}
+	return FollowRevocations(file, func() Trust { return Trust{authority} }, logger)
+}
+
+// FollowRevocations is WatchRevocations for CAs that may change; see [FollowTrust].
+func FollowRevocations(file string, trusted func() Trust, logger *slog.Logger) (*Revocations, error) {
+	r := &Revocations{file: file, trusted: trusted, logger: logger}
 	if err := r.refresh(); err != nil {
 		return nil, err
 	}
@@ -145,7 +149,7 @@ func (r *Revocations) Check(certificate *x509.Certificate) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tryRefresh()
-	if why := r.find(certificate); why != nil && bytes.Equal(certificate.RawIssuer, r.authority.RawSubject) {
+	if why := r.find(certificate); why != nil && certificate.Issuer.CommonName == r.lists[0].Issuer.CommonName {
 		return fmt.Errorf("%w (%s, serial %x)", why, certificate.Subject.CommonName, certificate.SerialNumber)
 	}
 	return nil
@@ -196,7 +200,7 @@ func (r *Revocations) refresh() error {
 	if err != nil {
 		return fmt.Errorf("certs: read revoked certificates: %w", err)
 	}
-	lists, err := loadRevocations(r.file, r.authority)
+	lists, err := loadRevocations(r.file, r.trusted())
 	if err != nil {
 		return err
 	}
@@ -226,7 +230,7 @@ func (r *Revocations) Newer(than []byte) bool {
 	if len(r.lists) == 0 {
 		return false
 	}
-	other, err := parseRevocations("the other list", than, r.authority)
+	other, err := parseRevocations("the other list", than, r.trusted().signed)
 	return err != nil || r.lists[0].Number.Cmp(other.Number) > 0
 }
 
@@ -235,7 +239,7 @@ func (r *Revocations) Newer(than []byte) bool {
 // beside the present one, until [Authority.MergeRevocations] joins them. If the file cannot be
 // written, the list is in force until this process ends.
 func (r *Revocations) Take(der []byte) error {
-	list, err := parseRevocations("what was received", der, r.authority)
+	list, err := parseRevocations("what was received", der, r.trusted().signed)
 	if err != nil {
 		return err
 	}
@@ -267,7 +271,7 @@ func (r *Revocations) keep(list *x509.RevocationList) error {
 		return err
 	}
 	defer unlock()
-	there, err := loadRevocations(r.file, r.authority)
+	there, err := loadRevocations(r.file, r.trusted())
 	if err != nil { // a missing or unusable file is replaced with what is in force
 		r.mu.Lock()
 		there = r.lists

@@ -129,7 +129,7 @@ func (a *API) launch(hub string) {
 	certificate := a.issue(certs.Node(ssntp.NewID(), ssntp.RoleAgent|ssntp.RoleNetAgent))
 	link, err := launcher.NewLink(a.peer(hub, certificate, nil))
 	must(a.t, err)
-	streams := stream.Dialer{Roots: a.Authority.Pool(), Certificate: certificate}
+	streams := stream.Dialer{Roots: a.Authority.Pool, Certificate: certificate}
 	transport := streams.HTTP()
 	a.t.Cleanup(transport.CloseIdleConnections)
 	images, err := imagecache.Open(filepath.Join(a.t.TempDir(), "node-images"), 1<<30, &http.Client{Transport: transport})

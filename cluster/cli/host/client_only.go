@@ -28,6 +28,8 @@ func (ClientOnly) Join() *cli.Command { return linuxOnly("join") }
 
 func (ClientOnly) Leave() *cli.Command { return linuxOnly("leave") }
 
+func (ClientOnly) Rotate() *cli.Command { return linuxOnly("rotate") }
+
 func (ClientOnly) Simulate() *cli.Command { return linuxOnly("simulate") }
 
 func (ClientOnly) SSNTP(*terminal.Output) *cli.Command { return linuxOnly("ssntp") }

@@ -22,6 +22,7 @@ type Commands interface {
 	Init() *cli.Command
 	Join() *cli.Command
 	Leave() *cli.Command
+	Rotate() *cli.Command
 	Simulate() *cli.Command
 	SSNTP(*terminal.Output) *cli.Command
 	Edge(*terminal.Output) *cli.Command

@@ -97,10 +97,9 @@ func issueLogin(ctx context.Context, c *client.Client, request api.CreateCertifi
 		CAs:        chain[len(chain)-1:],
 	}
 	login.Learn(c, login.Controller)
-	if login.Certificate, err = certs.ParseCertificate([]byte(issued.Certificate)); err != nil {
-		return login, issued, err
+	if login.Key.Bytes, err = x509.MarshalPKCS8PrivateKey(key); err == nil {
+		err = login.Adopt(issued)
 	}
-	login.Key.Bytes, err = x509.MarshalPKCS8PrivateKey(key)
 	return login, issued, err
 }
 

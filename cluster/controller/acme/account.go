@@ -21,14 +21,12 @@ import (
 
 const accountDeadline = time.Minute
 
-func accountBinding(a state.ACMEAccount) string { return "account/" + a.ID }
-
 // accountKey returns nil if the account has no key, or one that cannot be decrypted.
 func (m *manager) accountKey(a state.ACMEAccount) crypto.Signer {
 	if len(a.SealedKey) == 0 {
 		return nil
 	}
-	text, _ := m.env.Keys.OpenKey(accountBinding(a), a.SealedKey)
+	text, _ := m.env.Keys.OpenKey(a.Binding(), a.SealedKey)
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return nil
@@ -61,7 +59,7 @@ func (m *manager) register(ctx context.Context, settings cluster.Ingress) error 
 			return nil
 		}
 		row = state.ACMEAccount{ID: accountID(settings), Directory: directory(settings), Backoff: row.Backoff}
-		row.SealedKey = m.env.Keys.SealKey(accountBinding(row), fresh)
+		row.SealedKey = m.env.Keys.SealKey(row.Binding(), fresh)
 		return state.ACMEAccounts.Put(tx, row)
 	})
 	if err != nil || isPaused(row, settings) || row.Location != "" && row.Email == settings.Email {

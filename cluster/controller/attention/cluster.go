@@ -25,6 +25,9 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 	case n.Revoked && !n.Lost():
 		return about(cluster.Error, cluster.CauseMissing, "the node is revoked, with "+instances(n.Instances), "",
 			"Evacuate it with --lost --restore, which loses all writes since the last backups, and then delete it")
+	case n.State == cluster.NodeMissing && n.MissedRotation:
+		return about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), "the CA was replaced without it",
+			"Start it, and run `ciao join` there with a new token; it keeps its data")
 	case n.State == cluster.NodeMissing:
 		c := about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), n.Reason,
 			"Bring it back, or power it off and evacuate it with --lost --restore, which loses all writes since the last backups")

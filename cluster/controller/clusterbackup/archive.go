@@ -175,10 +175,10 @@ func (m *Manager) manifestOf(view store.Reader, parent string) (Manifest, error)
 
 // save writes an archive. It returns missed, extended by any images whose content is missing.
 func (m *Manager) save(ctx context.Context, db store.Store, r cluster.Repository, to Restic, missed []string, progress restic.Progress) (_ []string, err error) {
-	identity, err := m.identity()
-	if err != nil {
-		return missed, err
+	if m.Exposed(r) {
+		return missed, errExposed
 	}
+	identity := identityOf(m.keyOf(r.Identity))
 	m.staging.Lock()
 	defer m.staging.Unlock()
 	// Anything created after this view has no backup. Fill links the images that the view needs.

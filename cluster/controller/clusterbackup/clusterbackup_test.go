@@ -324,3 +324,34 @@ func TestFailedWeeklyVerificationIsNamed(t *testing.T) {
 		}
 	})
 }
+
+func TestRepositoryOutlastsARotationButNotATheft(t *testing.T) {
+	inWorld(t, func(w *world) {
+		rotate := func(compromised bool) {
+			w.stop()
+			defer w.lead()
+			next, err := w.Keys.Successor(compromised)
+			require.NoError(w, err)
+			w.Keys, err = next.Keys().Authority(next.Certificate)
+			require.NoError(w, err)
+		}
+		r := w.create(nil)
+		w.volume(w.tenant("blue"))
+		w.backUp()
+		rotate(false)
+		require.NoError(w, w.Delete(w.Context(), r))
+		_, err := w.Update(w.Context(), w.create(nil), backup.Settings{}, true)
+		require.NoError(w, err)
+		if run := w.backUp(); run.Result != cluster.BackupSucceeded {
+			w.Errorf("attached again after a rotation, the run is %+v", run)
+		}
+		rotate(true)
+		if run := w.backUp(); run.Result != cluster.BackupFailed || run.Done != 1 || len(w.archives()) != 2 {
+			w.Errorf("after a theft, the run is %+v, and there are %d archives", run, len(w.archives()))
+		}
+		_, err = w.Create(w.Context(), "safe", bucket+"2", backup.Settings{Password: new("sesame"), Credentials: credentials("first")})
+		if !errors.Is(err, cluster.ErrConflict) {
+			w.Errorf("a new repository with the stolen password: %v", err)
+		}
+	})
+}

@@ -39,7 +39,7 @@ func (m *Manager) align(child *cluster.Repository, parent cluster.Repository) er
 	if err != nil {
 		return err
 	}
-	key, err := m.Keys.DeriveKey("ciao tenant repository 1 " + child.Tenant)
+	key, err := m.keyOf(parent.Identity).DeriveKey("ciao tenant repository 1 " + child.Tenant)
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/restic/address"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // DefaultSchedule is the default schedule of a cluster repository.
@@ -58,7 +59,7 @@ type Restic interface {
 type Manager struct {
 	Store store.Store
 	Vault backup.Vault
-	Keys  Keys
+	Keys  *certs.Authority
 	Tasks task.Runner
 	Open  func(task.Repository) (Restic, error)
 	Files Files
@@ -102,14 +103,17 @@ func (m *Manager) Create(ctx context.Context, name, text string, settings backup
 	if err != nil {
 		return r, err
 	}
-	r.Address = where.String()
+	r.Address, r.Identity = where.String(), identityOf(m.Keys)
 	settings.Schedule, settings.Keep = cmp.Or(settings.Schedule, new(DefaultSchedule)), cmp.Or(settings.Keep, &defaultKeep)
 	access, err := settings.Access(task.Access{}, where)
-	if err := cmp.Or(settings.ApplyTo(&r, now), err); err != nil {
+	if err := cmp.Or(settings.ApplyTo(&r, now), err, m.checkPassword(access.Password)); err != nil {
 		return r, err
 	}
 	m.Vault.SealRepository(&r, access)
 	add := func(tx store.Tx) error {
+		if state.Recovering(tx, m.Keys) {
+			return state.ErrRecovering
+		}
 		return cmp.Or(backup.CheckSettled(tx), state.Repositories.Add(tx, r), backup.ClaimAddress(tx, r))
 	}
 	errTrial := errors.New("trial") // refuse before anything is written to the address
@@ -118,7 +122,7 @@ func (m *Manager) Create(ctx context.Context, name, text string, settings backup
 	}
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if r.ReadOnly, err = m.initialize(limited, r, where); err != nil {
+	if r.ReadOnly, err = m.initialize(limited, &r, where); err != nil {
 		return r, fmt.Errorf("repository %s: %w", name, err)
 	}
 	return r, update(context.WithoutCancel(ctx), m.Store, func(tx store.Tx) error {
@@ -127,13 +131,13 @@ func (m *Manager) Create(ctx context.Context, name, text string, settings backup
 }
 
 // initialize creates a repository unless one exists, and reports whether it has archives.
-func (m *Manager) initialize(ctx context.Context, r cluster.Repository, where address.Address) (used bool, err error) {
+func (m *Manager) initialize(ctx context.Context, r *cluster.Repository, where address.Address) (used bool, err error) {
 	if where.Directory != "" {
 		if err := m.checkShared(ctx, where.Directory); err != nil {
 			return false, err
 		}
 	}
-	repository, err := m.open(r)
+	repository, err := m.open(*r)
 	if err != nil {
 		return false, err
 	}
@@ -144,18 +148,14 @@ func (m *Manager) initialize(ctx context.Context, r cluster.Repository, where ad
 	if err != nil {
 		return false, err
 	}
-	identity, err := m.identity()
-	if err == nil && slices.ContainsFunc(listing.Snapshots, func(s restic.Snapshot) bool { return s.Tag(clusterTag) != identity }) {
+	if len(listing.Snapshots) > 0 {
+		r.Identity = identityOf(m.keyOf(listing.Snapshots[0].Tag(clusterTag)))
+	}
+	if slices.ContainsFunc(listing.Snapshots, func(s restic.Snapshot) bool { return s.Tag(clusterTag) != r.Identity }) {
 		err = fmt.Errorf("%w: it holds the backups of another cluster or of a tenant; choose an empty address, or restore that cluster with `ciao init --restore`",
 			cluster.ErrConflict)
 	}
 	return len(listing.Snapshots) > 0, err
-}
-
-// identity distinguishes this cluster's archives from those of others. It survives a restore.
-func (m *Manager) identity() (string, error) {
-	key, err := m.Keys.DeriveKey("ciao cluster identity 1")
-	return hex.EncodeToString(key[:min(len(key), 8)]), err
 }
 
 func (m *Manager) open(r cluster.Repository) (Restic, error) {

@@ -186,7 +186,7 @@ func inWorld(t *testing.T, test func(*world)) {
 	})
 }
 
-func newWorld(t *testing.T, keys Keys, s *server) *world {
+func newWorld(t *testing.T, keys *certs.Authority, s *server) *world {
 	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	vault, err := secret.New(db, keys)

@@ -164,9 +164,9 @@ func (r roster) waiting(e entry) string {
 	case r.failure(e) != "":
 		return r.failure(e)
 	case e.Role == cluster.ControllerRemoved && !e.connected():
-		return "its node has to connect, and erase the controller's files; if it is lost, run `ciao delete node`"
+		return "its node has to connect, and erase the controller's files; if it is lost, restore its data, and then run `ciao delete node`"
 	case e.Role == cluster.ControllerRemoved:
-		return "its machine is erasing the controller's files"
+		return "its machine has yet to erase the controller's files"
 	case e.Demote && isMember(e) && r.unremovable(e) != "":
 		return r.unremovable(e)
 	case e.Demote:

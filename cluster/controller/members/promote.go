@@ -32,6 +32,9 @@ func (m *Manager) Promote(ctx context.Context, refs []string) (promoted []Status
 		return nil, cluster.Problems{{Path: "nodes", Problem: "name at least one node"}}
 	}
 	err = m.update(ctx, func(tx store.Tx) error {
+		if state.RotationOf(tx).Compromised {
+			return state.ErrRecovering
+		}
 		var ids []string
 		for _, ref := range refs {
 			n, err := onlyNode(tx, ref)

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -21,7 +22,7 @@ func (r *Reconciler) certificateRequest(node string, body payload.CertificateReq
 	answer := payload.Certificate{Instance: body.Instance}
 	subject, err := r.entitled(node, body)
 	if err == nil {
-		answer.Chain, err = r.authority.Sign(body.CSR, subject)
+		answer.Chain, err = r.signer(body).Sign(body.CSR, subject)
 	}
 	if err != nil {
 		r.log.Warn("a certificate was refused", slog.String("node", node), slog.String("instance", state.Clip(body.Instance)), slog.Any("reason", err))
@@ -30,10 +31,30 @@ func (r *Reconciler) certificateRequest(node string, body payload.CertificateReq
 	r.order(ssntp.Certificate, node, answer)
 }
 
+// signer returns the CA for a request. A node that keeps its key also keeps its CA, so that a
+// rotation replaces every key.
+func (r *Reconciler) signer(body payload.CertificateRequest) *certs.Authority {
+	present, noCertificate := certs.ParseCertificate(body.Present)
+	request, noRequest := certs.ParseRequest(body.CSR)
+	if noCertificate == nil && noRequest == nil && bytes.Equal(present.RawSubjectPublicKeyInfo, request.RawSubjectPublicKeyInfo) {
+		for _, ca := range r.authority.Active() {
+			if present.CheckSignatureFrom(ca.Certificate) == nil {
+				return ca
+			}
+		}
+	}
+	return r.authority
+}
+
 // entitled is what the certificate that a node asks for may say.
 func (r *Reconciler) entitled(node string, body payload.CertificateRequest) (subject certs.Subject, err error) {
 	if r.authority == nil {
 		return subject, errors.New("this controller cannot sign certificates")
+	}
+	if signer := r.signer(body); state.NeedsConfirmation(r.store.Latest(), signer) {
+		if code, err := cluster.NewRotationCode(signer.DeriveKey, node); err != nil || !code.Proves(body.CSR, body.Proof) {
+			return subject, state.ErrRecovering
+		}
 	}
 	if body.Instance == node {
 		return r.successor(node, body.Present)
@@ -68,4 +89,18 @@ func (r *Reconciler) successor(node string, present []byte) (subject certs.Subje
 		return subject, errors.New("the current certificate belongs to another node")
 	}
 	return subject, nil
+}
+
+// tellRotation asks the nodes whose turn it is to take the next step in replacing the CA.
+func (r *Reconciler) tellRotation() {
+	view := r.store.Latest()
+	if !r.linked || state.Rotations.Len(view) == 0 {
+		return
+	}
+	row := state.RotationOf(view)
+	for id, n := range r.nodes {
+		if n.heard && row.Due(view, id) {
+			r.order(ssntp.Configure, id, payload.Configure{Rotate: true})
+		}
+	}
 }

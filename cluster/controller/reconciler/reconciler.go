@@ -287,6 +287,7 @@ func (r *Reconciler) expire(s subject, now time.Time) {
 		r.directory.expire()
 	case ofRevocations:
 		r.tellRevocations()
+		r.tellRotation()
 		r.watchRevocations(now)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// watchRevocations looks at the list again in a second.
+// watchRevocations looks at the list, and at a rotation of the CA, again in a second.
 func (r *Reconciler) watchRevocations(now time.Time) {
 	if r.revocations != nil {
 		r.deadlines.set(subject{kind: ofRevocations}, now.Add(time.Second))

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // purpose names the key among those derived from the CA's. Stored secrets depend on it.
@@ -25,20 +26,35 @@ type KeySource interface {
 	DeriveKey(purpose string) ([]byte, error)
 }
 
-// sealer encrypts with AES-256-GCM and a random nonce, which comes first in the result.
-type sealer struct{ aead cipher.AEAD }
+// sealer encrypts with AES-256-GCM and a random nonce, which comes first in the result. Its first
+// key encrypts. The others are those of former and future CAs, and only decrypt.
+type sealer []cipher.AEAD
 
-func newSealer(keys KeySource) (sealer, error) {
-	key, err := keys.DeriveKey(purpose)
-	if err != nil {
-		return sealer{}, err
+func newSealer(keys KeySource) (k sealer, err error) {
+	sources := []KeySource{keys}
+	if authority, is := keys.(*certs.Authority); is {
+		for _, key := range authority.Keys() {
+			if !key.Matches(authority.Certificate) {
+				sources = append(sources, key)
+			}
+		}
 	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return sealer{}, err
+	for _, source := range sources {
+		key, err := source.DeriveKey(purpose)
+		if err != nil {
+			return nil, err
+		}
+		block, err := aes.NewCipher(key)
+		if err != nil {
+			return nil, err
+		}
+		aead, err := cipher.NewGCMWithRandomNonce(block)
+		if err != nil {
+			return nil, err
+		}
+		k = append(k, aead)
 	}
-	aead, err := cipher.NewGCMWithRandomNonce(block)
-	return sealer{aead}, err
+	return k, nil
 }
 
 // binding ties a value to its row, so that it cannot be copied into another tenant's.
@@ -46,15 +62,25 @@ func binding(s cluster.Secret) []byte { return fmt.Appendf(nil, "%s/%s/%d", s.Te
 
 func (k sealer) encrypt(value, binding []byte) []byte {
 	padded := slices.Concat(value, []byte{padMark}, make([]byte, padTo-1-len(value)%padTo))
-	return k.aead.Seal(nil, nil, padded, binding)
+	return k[0].Seal(nil, nil, padded, binding)
 }
 
 func (k sealer) decrypt(sealed, binding []byte) (value []byte, ok bool) {
-	padded, err := k.aead.Open(nil, nil, sealed, binding)
-	if err != nil {
-		return nil, false
+	for _, aead := range k {
+		if padded, err := aead.Open(nil, nil, sealed, binding); err == nil {
+			return padded[:bytes.LastIndexByte(padded, padMark)], true
+		}
 	}
-	return padded[:bytes.LastIndexByte(padded, padMark)], true
+	return nil, false
+}
+
+// reseal encrypts a value of another key again, and reports whether it has.
+func (k sealer) reseal(sealed *[]byte, binding []byte) bool {
+	value, ok := k[1:].decrypt(*sealed, binding)
+	if ok {
+		*sealed = k.encrypt(value, binding)
+	}
+	return ok
 }
 
 func (k sealer) seal(s cluster.Secret, value []byte) []byte { return k.encrypt(value, binding(s)) }

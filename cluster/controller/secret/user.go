@@ -14,3 +14,9 @@ func (v *Vault) SealForUser(binding string, value []byte) []byte {
 func (v *Vault) OpenForUser(binding string, sealed []byte) (value []byte, ok bool) {
 	return v.sealer.decrypt(sealed, []byte(userPrefix+binding))
 }
+
+// OpenTicket is OpenForUser for a value that a client presents. It accepts only the present CA's
+// key, because a former one may be stolen.
+func (v *Vault) OpenTicket(binding string, sealed []byte) (value []byte, ok bool) {
+	return v.sealer[:1].decrypt(sealed, []byte(userPrefix+binding))
+}

@@ -9,6 +9,9 @@ type SettingsRow struct {
 	Sealed []byte `json:"sealed"`
 }
 
+// SettingsBinding is the name under which SettingsRow.Sealed is encrypted.
+const SettingsBinding = "controller settings"
+
 // These tables are empty until a node is promoted.
 var (
 	Controllers        = table("controllers", func(c cluster.Controller) string { return c.Node })

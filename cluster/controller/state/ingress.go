@@ -50,6 +50,9 @@ type ACMEAccount struct {
 	Backoff ACMEBackoff `json:"backoff,omitzero"`
 }
 
+// Binding is the name under which its key is encrypted.
+func (a ACMEAccount) Binding() string { return "account/" + a.ID }
+
 // ACMEBackoff is the result of consecutive failures.
 type ACMEBackoff struct {
 	Failures int           `json:"failures,omitempty"`

@@ -51,7 +51,8 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 			if rowErr == nil && strings.HasPrefix(r.Path, Nodes.Name()+"/") {
 				r.Value, rowErr = restoredNode(r.Value)
 			}
-			dropped := r.Path == mark.Path || strings.HasPrefix(r.Path, Sessions.Name()+"/")
+			table, _, _ := strings.Cut(r.Path, "/")
+			dropped := r.Path == mark.Path || table == Sessions.Name() || table == Rotations.Name() || table == RotationNodes.Name()
 			if (rowErr != nil || !dropped) && !yield(r, rowErr) {
 				return
 			}

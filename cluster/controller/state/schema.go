@@ -129,6 +129,9 @@ var migrations = []store.Migration{
 	{Number: 19, Name: "mesh", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds ports on the ingress nodes, which an older controller would publish at the CNCI.
 	{Number: 20, Name: "ingress ports", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the tables of a CA's rotation. An older controller could not read a file with several
+	// CA keys.
+	{Number: 21, Name: "rotation", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -57,6 +57,9 @@ type SecondFactor struct {
 	Blocked  time.Time `json:"blocked,omitzero"`
 }
 
+// FactorBinding is the name under which the key of the user's second factor is encrypted.
+func (u User) FactorBinding() string { return "totp/" + u.ID }
+
 // WithRole returns the user with another role in a tenant; "" is none.
 func (u User) WithRole(tenant string, role cluster.Role) User {
 	roles := map[string]cluster.Role{} // readers share the stored map

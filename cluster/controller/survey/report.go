@@ -40,7 +40,10 @@ var kinds = []string{
 
 // Machines is what only the running controller knows. A tenant's report uses only Space.
 type Machines struct {
-	Cluster attention.ClusterFacts // without Nodes and Unsettled
+	Cluster   attention.ClusterFacts   // without Nodes and Unsettled
+	Authority attention.AuthorityFacts // as far as the controller's files show
+	// Exposed, if not nil, reports whether a thief has the password of a cluster repository.
+	Exposed func(cluster.Repository) bool
 	// Node decides about a node, of which only Instances is counted.
 	Node func(cluster.Node) *cluster.Concern
 	// Space, if not nil, returns a node's last measurement.
@@ -267,6 +270,21 @@ func (r *reporter) addMachines(m Machines) {
 		r.add(Entry{Kind: "cluster", Concern: c})
 	}
 	r.addEncryption(m.Cluster.Nodes)
+	r.addAuthority(m)
+}
+
+func (r *reporter) addAuthority(m Machines) {
+	facts := m.Authority
+	if row := state.RotationOf(r.Store); row.Step != "" {
+		facts.Rotating, facts.Compromised, facts.Since, facts.Obstacles = true, facts.Compromised || row.Compromised, row.Since, row.Obstacles(r.Store)
+	}
+	r.add(Entry{Kind: "cluster", Concern: attention.Authority(facts, r.Now)})
+	for repository := range state.Repositories.OfCluster(r.Store) {
+		// Its replacement must wait for the new CA.
+		if !facts.Compromised && m.Exposed != nil && m.Exposed(repository) {
+			r.add(Entry{Kind: "repository", ID: repository.ID, Name: repository.Name, Concern: attention.ExposedRepository(repository)})
+		}
+	}
 }
 
 func (r *reporter) addEncryption(nodes int) {

@@ -16,6 +16,7 @@ import (
 type Vault interface {
 	SealForUser(binding string, value []byte) []byte
 	OpenForUser(binding string, sealed []byte) (value []byte, ok bool)
+	OpenTicket(binding string, sealed []byte) (value []byte, ok bool)
 }
 
 // A ticket proves that a user has passed the first of two steps. The client holds it, encrypted, so
@@ -45,7 +46,7 @@ func (d *Directory) issueTicket(purpose string, user state.User, life time.Durat
 // redeemTicket returns the user and the key of a valid ticket.
 func (d *Directory) redeemTicket(r store.Reader, purpose, token string) (user state.User, key string, ok bool) {
 	sealed, _ := base64.RawURLEncoding.DecodeString(token) // a damaged one does not open
-	value, ok := d.config.Vault.OpenForUser(purpose, sealed)
+	value, ok := d.config.Vault.OpenTicket(purpose, sealed)
 	var t ticket
 	if !ok || json.Unmarshal(value, &t) != nil || !time.Now().Before(t.Expires) {
 		return user, "", false

@@ -92,8 +92,6 @@ func newRecoveryCodes(user string) (codes, digests []string) {
 // recoveryDigest is salted with the user's id, and has more bits than the code.
 func recoveryDigest(user, code string) string { return digestOf(user + " " + code)[:32] }
 
-func keyBinding(user string) string { return "totp/" + user }
-
 // spendCode uses a code up. It returns the user's factor afterwards, which is a changed copy also
 // if a wrong code has been counted.
 func (d *Directory) spendCode(user state.User, code string, now time.Time) (*state.SecondFactor, error) {
@@ -112,7 +110,7 @@ func (d *Directory) spendCode(user state.User, code string, now time.Time) (*sta
 	case now.Before(factor.Blocked):
 		return user.Factor, blocked(factor.Blocked.Sub(now))
 	default:
-		key, ok := d.config.Vault.OpenForUser(keyBinding(user.ID), factor.Sealed)
+		key, ok := d.config.Vault.OpenForUser(user.FactorBinding(), factor.Sealed)
 		if !ok {
 			return user.Factor, errOtherCA
 		}

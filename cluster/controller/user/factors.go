@@ -153,7 +153,7 @@ func (d *Directory) EnableFactor(ctx context.Context, caller access.Caller, toke
 		if step == 0 {
 			return invalid("code", "does not match this key; enter the 6 digits that the app shows now, and check your phone's clock")
 		}
-		user.Factor = &state.SecondFactor{Sealed: d.config.Vault.SealForUser(keyBinding(user.ID), []byte(key)), Step: step, Recovery: digests}
+		user.Factor = &state.SecondFactor{Sealed: d.config.Vault.SealForUser(user.FactorBinding(), []byte(key)), Step: step, Recovery: digests}
 		return cmp.Or(endSessions(tx, user.ID, caller.CredentialID), state.Users.Put(tx, user))
 	})
 	if err != nil {

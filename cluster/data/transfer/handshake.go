@@ -112,7 +112,7 @@ func (p *Port) identify(state tls.ConnectionState) (string, error) {
 		intermediates.AddCert(certificate)
 	}
 	// Both ends have the certificates with which they are clients of the scheduler.
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: p.config.Roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	_, err := leaf.Verify(x509.VerifyOptions{Roots: p.config.Roots(), Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	if err != nil {
 		return "", err
 	}

@@ -25,9 +25,9 @@ import (
 
 // Config configures a [Port]. Node, Roots and Certificate are required.
 type Config struct {
-	Node  string // id of this node
-	Port  uint16 // 0 chooses a free one
-	Roots *x509.CertPool
+	Node  string                // id of this node
+	Port  uint16                // 0 chooses a free one
+	Roots func() *x509.CertPool // called for each connection
 	// Certificate returns the node's own. It is called for each connection, so that it can be
 	// renewed.
 	Certificate func() (*tls.Certificate, error)

@@ -165,7 +165,7 @@ func TestTicketAdmitsOneLinkBetweenItsNodes(t *testing.T) {
 		"revoked source":  func(n *nodes) { n.from.Certificate = revoked },
 		"another target":  func(n *nodes) { n.ticket.To = ssntp.NewID().String() },
 		"revoked target":  func(n *nodes) { n.from.Admit = func(*x509.Certificate) error { return certs.ErrRevoked } },
-		"foreign target":  func(n *nodes) { n.from.Roots = transfertest.Authority(t).Pool() },
+		"foreign target":  func(n *nodes) { n.from.Roots = transfertest.Authority(t).Pool },
 	} {
 		spoiled := *n
 		spoil(&spoiled)

@@ -3,6 +3,7 @@ package cnci
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Namespaces manages the network namespaces of CNCIs. Every call can be repeated.
@@ -46,12 +48,15 @@ type Agent struct {
 // HomeFile is the descriptor of Config.Home in an agent.
 const HomeFile = 5
 
-// Config configures the driver. Everything but Home, Edition, TimeScale and Logger is required.
+// Config configures the driver. Everything but Authority, Home, Edition, TimeScale and Logger is
+// required.
 type Config struct {
 	// Instances is the directory that holds a directory for each instance, named by its id.
 	Instances  string
 	Namespaces Namespaces
 	Issuer     Issuer
+	// Authority returns the signing CA. A certificate of another is replaced, with its key.
+	Authority func() *x509.Certificate
 	// Command returns the program and arguments of an agent. It may first write files into the
 	// agent's directory.
 	Command func(agent Agent) ([]string, error)
@@ -69,7 +74,8 @@ type Config struct {
 // Driver runs CNCIs. Make it with New.
 type Driver struct {
 	shim.Carriers
-	config Config
+	config      Config
+	identifying wait.Locks // by id
 }
 
 var _ driver.Driver = (*Driver)(nil)

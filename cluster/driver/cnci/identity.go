@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/internal/statefile"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -27,18 +27,45 @@ const (
 // identify gives the CNCI a key, and a new certificate when half of the lifetime has passed. If the
 // renewal fails, the old certificate is used as long as it is valid.
 func (d *Driver) identify(ctx context.Context, c carrier) error {
+	unlock, err := d.identifying.Lock(ctx, c.ID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	key, err := c.key()
 	if err != nil {
 		return err
 	}
 	left, share := c.valid(key, time.Now())
-	if share > 0.5 {
+	if d.superseded(c) {
+		if key, err = certs.NewKey(); err != nil {
+			return err
+		}
+	} else if share > 0.5 {
 		return nil
 	}
 	err = d.issue(ctx, c, key)
 	if err != nil && left > 0 {
 		d.Logger.Warn("cannot renew the certificate yet; retrying within a minute", "cnci", c.ID, "left", left, "error", err)
 		return nil
+	}
+	return err
+}
+
+// superseded reports whether a CNCI has a certificate of another CA than the signing one.
+func (d *Driver) superseded(c carrier) bool {
+	leaf, err := certs.LoadCertificate(c.File(certificateFile))
+	return err == nil && d.config.Authority != nil && leaf.CheckSignatureFrom(d.config.Authority()) != nil
+}
+
+// Renew gives all running agents certificates of the signing CA. The others get one when they
+// start.
+func (d *Driver) Renew(ctx context.Context) error {
+	all, err := d.List(ctx)
+	for _, id := range driver.RunningIDs(all) {
+		if c := d.carrier(id); d.identify(ctx, c) != nil || d.superseded(c) {
+			err = fmt.Errorf("%w: CNCI %s has no certificate of the new CA yet; see the launcher's log", cluster.ErrUnavailable, id)
+		}
 	}
 	return err
 }
@@ -61,7 +88,7 @@ func (d *Driver) issue(ctx context.Context, c carrier, key crypto.Signer) error 
 	if !belongs(leaf, key) {
 		return fmt.Errorf("%w: the controller issued a certificate for another key than that of CNCI %s", cluster.ErrInvalid, c.ID)
 	}
-	return statefile.Write(c.File(certificateFile), chain, false)
+	return (&certs.Pair{Certificate: leaf, Key: key}).Replace(c.File(certificateFile), c.File(keyFile))
 }
 
 // key reads the private key, or makes one.

@@ -80,6 +80,11 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 	if err := d.retire(ctx, c); err != nil {
 		return err
 	}
+	if d.superseded(c) {
+		if err := d.identify(ctx, c); err != nil {
+			return err
+		}
+	}
 	turn, err := c.Take(ctx)
 	if err != nil || turn == nil {
 		return err

@@ -58,6 +58,7 @@ trap '[ $BASH_SUBSHELL != 0 ] || explain_failure "${BASH_SOURCE[*]}: lines $LINE
 page='three-servers.md'
 new_server one two three
 follow '3. Create the cluster' '4. Enable HTTPS, and log in' '5. Deploy an application' '6. Back up' '7. Monitor it'
+follow '8. Rehearse replacing the CA'
 postpone_backups
 
 page='dead-machine.md'

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/internal/statefile"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Config configures a [Keeper]. File and Network are required.
@@ -131,6 +133,21 @@ func (k *Keeper) Status() (cluster.MeshStatus, uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.status, k.version
+}
+
+// ReplaceKey deletes the file with the node's private key, and waits until Run has made another.
+func (k *Keeper) ReplaceKey(ctx context.Context, file string) error {
+	before, _ := k.Status()
+	if err := os.RemoveAll(file); err != nil {
+		return err
+	}
+	k.wakeUp()
+	for now := before; now.Key != "" && now.Key == before.Key; now, _ = k.Status() {
+		if err := wait.Sleep(ctx, 20*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Apply converges once. Call it before the node has any tunnel, and not while Run runs.

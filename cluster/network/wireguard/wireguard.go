@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -95,9 +96,12 @@ func (d Device) checkPort() error {
 // changes returns what turns the present peers into the wanted ones. It skips a malformed key, so
 // that one node cannot break the links between the others.
 func (d Device) changes(present []wgtypes.Peer, wanted []cluster.MeshPeer, own wgtypes.Key) (changes []wgtypes.PeerConfig) {
-	stale := map[wgtypes.Key][]net.IPNet{}
+	stale, inUse := map[wgtypes.Key]wgtypes.Peer{}, map[string]bool{}
 	for _, peer := range present {
-		stale[peer.PublicKey] = peer.AllowedIPs
+		stale[peer.PublicKey] = peer
+		for _, allowed := range peer.AllowedIPs {
+			inUse[allowed.String()] = !peer.LastHandshakeTime.IsZero() || peer.PersistentKeepaliveInterval != 0
+		}
 	}
 	for _, peer := range wanted {
 		key, err := wgtypes.ParseKey(peer.Key)
@@ -105,13 +109,22 @@ func (d Device) changes(present []wgtypes.Peer, wanted []cluster.MeshPeer, own w
 			continue
 		}
 		allowed := net.IPNet{IP: peer.Address.AsSlice(), Mask: net.CIDRMask(32, 32)}
-		if has := stale[key]; len(has) != 1 || has[0].String() != allowed.String() {
-			changes = append(changes, wgtypes.PeerConfig{
+		switch had := stale[key]; {
+		case len(had.AllowedIPs) != 1 || had.AllowedIPs[0].String() != allowed.String():
+			change := wgtypes.PeerConfig{
 				PublicKey:         key,
 				Endpoint:          net.UDPAddrFromAddrPort(netip.AddrPortFrom(peer.Address, uint16(d.Port))),
 				ReplaceAllowedIPs: true,
 				AllowedIPs:        []net.IPNet{allowed},
-			})
+			}
+			// A peer with a new key has probably sent a handshake too early, and waits 5 s to
+			// repeat it. Turning keepalives on starts one from this side at once.
+			if inUse[allowed.String()] {
+				change.PersistentKeepaliveInterval = new(25 * time.Second)
+			}
+			changes = append(changes, change)
+		case had.PersistentKeepaliveInterval != 0 && !had.LastHandshakeTime.IsZero():
+			changes = append(changes, wgtypes.PeerConfig{PublicKey: key, PersistentKeepaliveInterval: new(time.Duration(0))})
 		}
 		delete(stale, key)
 	}

@@ -30,6 +30,8 @@ type Peers struct {
 	Listen, Address string
 	// Key returns 32 secret bytes for a purpose, the same on all members.
 	Key func(purpose string) ([]byte, error)
+	// Trusted are further such functions, which other members may use while the key is replaced.
+	Trusted []func(purpose string) ([]byte, error)
 	// TimeScale multiplies the election timeout and the waits that follow from it; zero means 1.
 	TimeScale float64
 }

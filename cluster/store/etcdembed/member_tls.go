@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
@@ -22,14 +23,10 @@ const memberName = "member.store.ciao"
 // is derived from Peers.Key and the store's token, and is never stored. Thus no other certificate
 // of the cluster opens the store's port, and neither does one of the store before a restore.
 func (m *member) issue() (info transport.TLSInfo, err error) {
-	seed, err := m.peers.Key("ciao store peers " + m.record.Token)
+	signer, err := m.signer(m.peers.Key)
 	if err != nil {
 		return info, err
 	}
-	if len(seed) != ed25519.SeedSize {
-		return info, fmt.Errorf("the key has %d bytes instead of %d", len(seed), ed25519.SeedSize)
-	}
-	signer := ed25519.NewKeyFromSeed(seed)
 	// They do not expire, so that neither a wrong clock nor a long uptime costs the quorum.
 	from, until := time.Unix(0, 0), time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 	authority := &x509.Certificate{
@@ -52,11 +49,22 @@ func (m *member) issue() (info transport.TLSInfo, err error) {
 	if err != nil {
 		return info, err
 	}
-	authorityDER, authorityErr := x509.CreateCertificate(rand.Reader, authority, authority, signer.Public(), signer)
+	var authorities [][]byte
+	for _, key := range append(slices.Clip(m.peers.Trusted), m.peers.Key) {
+		signer, err := m.signer(key)
+		if err != nil {
+			return info, err
+		}
+		der, err := x509.CreateCertificate(rand.Reader, authority, authority, signer.Public(), signer)
+		if err != nil {
+			return info, err
+		}
+		authorities = append(authorities, der)
+	}
 	ownDER, ownErr := x509.CreateCertificate(rand.Reader, own, authority, public, signer)
 	keyDER, keyErr := x509.MarshalPKCS8PrivateKey(private)
 	dir := filepath.Join(m.config.Dir, "peer")
-	if err := errors.Join(authorityErr, ownErr, keyErr, os.MkdirAll(dir, 0o700)); err != nil {
+	if err := errors.Join(ownErr, keyErr, os.MkdirAll(dir, 0o700)); err != nil {
 		return info, err
 	}
 	info = transport.TLSInfo{
@@ -68,12 +76,28 @@ func (m *member) issue() (info transport.TLSInfo, err error) {
 		SkipClientSANVerify: true,
 	}
 	return info, errors.Join(
-		writePEM(info.TrustedCAFile, "CERTIFICATE", authorityDER),
+		writePEM(info.TrustedCAFile, "CERTIFICATE", authorities...),
 		writePEM(info.CertFile, "CERTIFICATE", ownDER),
 		writePEM(info.KeyFile, "PRIVATE KEY", keyDER),
 	)
 }
 
-func writePEM(name, kind string, der []byte) error {
-	return os.WriteFile(name, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600)
+// signer derives the key of the store's CA.
+func (m *member) signer(key func(purpose string) ([]byte, error)) (ed25519.PrivateKey, error) {
+	seed, err := key("ciao store peers " + m.record.Token)
+	if err != nil {
+		return nil, err
+	}
+	if len(seed) != ed25519.SeedSize {
+		return nil, fmt.Errorf("the key has %d bytes instead of %d", len(seed), ed25519.SeedSize)
+	}
+	return ed25519.NewKeyFromSeed(seed), nil
+}
+
+func writePEM(name, kind string, blocks ...[]byte) error {
+	var text []byte
+	for _, der := range blocks {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})...)
+	}
+	return os.WriteFile(name, text, 0o600)
 }

@@ -20,8 +20,7 @@ import (
 )
 
 const (
-	rowKey  = "cluster"
-	binding = "controller settings"
+	rowKey = "cluster"
 	// apiNamesKey stands for the names of `ciao init --api-name` among the keys that differ.
 	apiNamesKey = "--api-name"
 	// filesPeriod is how often a Keeper looks for a renewed certificate or a new API name.
@@ -125,7 +124,7 @@ func (k *Keeper) seal(tx store.Tx, s cluster.ControllerSettings) error {
 	if err != nil {
 		return err
 	}
-	return state.ControllerSettings.Put(tx, state.SettingsRow{Key: rowKey, Sealed: k.Keys.SealKey(binding, text)})
+	return state.ControllerSettings.Put(tx, state.SettingsRow{Key: rowKey, Sealed: k.Keys.SealKey(state.SettingsBinding, text)})
 }
 
 func (k *Keeper) open(r store.Reader) (cluster.ControllerSettings, error) {
@@ -134,7 +133,7 @@ func (k *Keeper) open(r store.Reader) (cluster.ControllerSettings, error) {
 	if row == nil {
 		return s, fmt.Errorf("%w: no controller has stored its settings yet; its log says why", cluster.ErrNotFound)
 	}
-	text, ok := k.Keys.OpenKey(binding, row.Sealed)
+	text, ok := k.Keys.OpenKey(state.SettingsBinding, row.Sealed)
 	if !ok {
 		return s, fmt.Errorf("%w: the controllers' settings were encrypted with another CA's key", cluster.ErrConflict)
 	}

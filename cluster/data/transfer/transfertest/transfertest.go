@@ -32,7 +32,7 @@ func Config(t testing.TB, authority *certs.Authority, node ssntp.ID) transfer.Co
 	require.NoError(t, err)
 	return transfer.Config{
 		Node:        node.String(),
-		Roots:       authority.Pool(),
+		Roots:       authority.Pool,
 		Certificate: func() (*tls.Certificate, error) { return pair.TLS(), nil },
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
 			return new(net.ListenConfig).Listen(ctx, network, "127.0.0.1"+address)
