@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller/attention"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 // rotateCA serves `ciao rotate ca`, which uses the certificate of its machine's controller.
@@ -37,6 +38,7 @@ func (s *Server) nameAuthorities(header http.Header) {
 func (s *Server) authorityFacts() (facts attention.AuthorityFacts) {
 	if ca := s.config.Controller.Authority(); ca != nil {
 		facts.Expires, facts.Rotating, facts.Compromised = ca.Active()[0].Certificate.NotAfter, len(ca.Trusted()) > 1, ca.TrustsCompromised()
+		facts.PredatesTheft = state.PredatesTheft(s.config.Controller.View(), ca)
 	}
 	return facts
 }

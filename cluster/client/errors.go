@@ -78,7 +78,7 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 		return !slices.ContainsFunc(tried, func(a attempt) bool { return !is(a.err) })
 	}
 	for _, a := range tried { // others may be down, such as a stolen one
-		if refused, is := errors.AsType[*tls.CertificateVerificationError](a.err); is && c.config.precedes(refused.UnverifiedCertificates[0]) {
+		if refused, is := errors.AsType[*tls.CertificateVerificationError](a.err); is && c.config.outdatedBy(refused.UnverifiedCertificates[0]) {
 			return c.untrusted(a.address, refused, time.Now())
 		}
 	}
@@ -124,8 +124,8 @@ func (c *Client) untrusted(address string, err *tls.CertificateVerificationError
 	case errors.As(err, new(x509.HostnameError)):
 		return failed(cluster.ErrPermission, "the certificate of the controller at %s is valid only for %s; connect to one of these, or ask an operator to add %s",
 			address, strings.Join(NamesOf(leaf), ", "), (&url.URL{Host: address}).Hostname())
-	case c.config.precedes(leaf):
-		return failed(cluster.ErrPermission, "the controller at %s presents a CA that replaces the one that you trust; ask an operator for a new login file, "+
+	case c.config.outdatedBy(leaf):
+		return failed(cluster.ErrPermission, "the controller at %s has another CA than the one that you trust, as after a rotation or a restore; ask an operator for a new login file, "+
 			"or for the new CA file if you use an API key", address)
 	case c.config.Origin != "" && (c.config.CA == "" || c.config.CA == c.config.Certificate):
 		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); it is not the cluster of %s, or was set up again: ask an operator for a new login file",
@@ -136,11 +136,11 @@ func (c *Client) untrusted(address string, err *tls.CertificateVerificationError
 	}
 }
 
-// precedes reports whether a certificate claims to be from a later CA of the trusted cluster.
-func (c Config) precedes(leaf *x509.Certificate) bool {
+// outdatedBy reports whether a certificate claims to be from another CA of the trusted cluster.
+func (c Config) outdatedBy(leaf *x509.Certificate) bool {
 	trusted, _ := certs.LoadTrust(c.CA) // none if there is no such file
 	own, _ := trusted.Split(leaf)
-	return len(own) > 0 && len(leaf.Issuer.OrganizationalUnit) > 0 && own.IssuerOf(leaf) == nil
+	return len(own) > 0 && own.IssuerOf(leaf) == nil
 }
 
 // NamesOf returns the host names and addresses for which a server's certificate is valid.

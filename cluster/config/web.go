@@ -241,5 +241,5 @@ func (c Cluster) WebWarning() string {
 		return ""
 	}
 	return "tenants can publish ports on " + u.Hostname() + " (network.external is shared), and browsers send the session cookie to every port of a host; " +
-		"unless you trust all tenants, serve web.url from a machine without CNCIs"
+		"unless you trust all tenants, serve web.url from a machine without CNCIs or the ingress"
 }

@@ -135,24 +135,29 @@ func (c *Controller) admit(ctx context.Context, request JoinRequest) (subject ce
 	if member {
 		return certs.SubjectOf(request.Member), nil
 	}
-	if former := cmp.Or(request.Member, request.Former); former != nil && c.returns(former) {
-		return certs.SubjectOf(former), nil
+	if former := cmp.Or(request.Member, request.Former); former != nil && c.returns(former, request.Name) {
+		return certs.Subject{Identity: certs.Inspect(former).Identity}, nil
 	}
 	id := ssntp.ID(uuid.NewHash(sha256.New(), uuid.Nil, key, 8))
 	return certs.Node(id, ssntp.RoleAgent|ssntp.RoleNetAgent), nil
 }
 
 // returns reports whether a machine with a valid token keeps the id in its earlier certificate. Its
-// key is not enough to tell, because a rotation of the CA replaces that. A former CA may be stolen,
-// so it vouches neither for a connected node nor for a controller.
-func (c *Controller) returns(former *x509.Certificate) bool {
+// key is not enough to tell, because a rotation of the CA replaces that. The certificate may be of
+// a stolen CA or, until a restored store is settled, of a later CA that the cluster cannot verify.
+// Then it can take only the place of a missing or deleted node, and not that of a controller.
+func (c *Controller) returns(former *x509.Certificate, name string) bool {
 	identity, err := ssntp.IdentityOf(former)
-	if err != nil || identity.Roles&^(ssntp.RoleAgent|ssntp.RoleNetAgent) != 0 || len(c.authority.Keys()) < 2 || !c.authority.Keys().Signed(former) {
+	if err != nil || identity.Roles&^(ssntp.RoleAgent|ssntp.RoleNetAgent) != 0 || !certs.SameCluster(former, c.authority.Certificate) {
 		return false
 	}
+	if c.authority.Trusted().IssuerOf(former) != nil {
+		return len(c.authority.Keys()) > 1
+	}
 	view, id := c.store.Latest(), identity.ID.String()
-	n, unknown := state.Nodes.Get(view, id)
-	return c.authority.Trusted().IssuerOf(former) != nil || (unknown != nil || n.State == cluster.NodeMissing) && members.Membership(view, id) == ""
+	n, err := state.Nodes.Get(view, id)
+	vouched := c.authority.Keys().Signed(former) || state.Restored(view) && n.Hostname == name
+	return vouched && (err != nil || n.State == cluster.NodeMissing) && members.Membership(view, id) == ""
 }
 
 // skew says in words by how much a clock is off.

@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -101,6 +102,19 @@ func TestFormerCertificateKeepsOnlyAMissingNodesID(t *testing.T) {
 		}
 		if back := w.joins(JoinRequest{Secret: w.secret(0), Former: former, Name: "away", CSR: newCSR(t)}); back.Node != away.Node {
 			t.Error("the missing node has lost its id")
+		}
+		later, err := w.authority.Successor(false) // which a restore has lost
+		require.NoError(t, err)
+		ahead, err := later.Issue(certs.Node(certs.Inspect(former).Identity.ID, ssntp.RoleAgent, "api.test"))
+		require.NoError(t, err)
+		request := JoinRequest{Secret: w.secret(0), Former: ahead.Certificate, Name: "away", CSR: newCSR(t)}
+		if _, err := w.ask(request); !errors.Is(err, cluster.ErrExists) {
+			t.Errorf("an unknown CA, without a restore: %v", err)
+		}
+		require.NoError(t, w.c.update(w.ctx, func(tx store.Tx) error { return state.Restorations.Put(tx, state.Restoration{Key: "last"}) }))
+		back := w.joins(request)
+		if issued, err := certs.ParseCertificate(back.Certificate); err != nil || back.Node != away.Node || len(issued.DNSNames) > 0 {
+			t.Errorf("a node of a later CA loses its id, or chooses server names (%v)", err)
 		}
 		if other := w.joins(JoinRequest{Secret: w.secret(0), Former: connected, Name: "other", CSR: newCSR(t)}); other.Node == w.fake.order[0] {
 			t.Error("a former certificate takes over a connected node")

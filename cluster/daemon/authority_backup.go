@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -92,4 +94,28 @@ func (e Environment) restoreAuthority(saved *backup.Authority, force bool) error
 		}
 	}
 	return errors.Join(statefile.Write(pki.CAKeyFile(), []byte(saved.Key), true), certs.Trust(trusted).Save(pki.CAFile()))
+}
+
+// checkSealingKey refuses a backup without keys if it is from after a rotation that this machine's
+// keys predate.
+func (e Environment) checkSealingKey(file io.ReadSeeker) error {
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	saved, err := backup.NewReader(file)
+	if err != nil || saved.Header.Authority != nil {
+		return err
+	}
+	keys, _ := certs.LoadKeyring(e.Config.PKI.CAKeyFile()) // none on a new machine
+	for row, err := range saved.Rows() {
+		var claim state.Claim
+		if err != nil || row.Path != state.Claims.Name()+"/"+state.SealingClaim || json.Unmarshal(row.Value, &claim) != nil {
+			continue // the caller has checked the file
+		}
+		if _, has := keys.ByID(claim.Owner); !has {
+			return fmt.Errorf("%w: the cluster replaced its CA before this backup, and this machine lacks the new key; first restore a backup "+
+				"made with --keys since then, or pass --other-cluster and set all secrets and repositories' passwords again", cluster.ErrConflict)
+		}
+	}
+	return nil
 }

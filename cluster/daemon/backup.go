@@ -119,6 +119,11 @@ func (e Environment) RestoreStore(ctx context.Context, name string, may backupfi
 		return found, "", fmt.Errorf("%s is a backup of cluster %s but the cluster file is for %s: choose another backup, or pass --other-cluster: %w",
 			name, found.Cluster, e.Config.Name, cluster.ErrConflict)
 	}
+	if !may.OtherCluster {
+		if err := e.checkSealingKey(file); err != nil {
+			return found, "", err
+		}
+	}
 	if err := e.restoreAuthority(found.Authority, may.Replace); err != nil {
 		return found, "", err
 	}

@@ -11,8 +11,15 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/backupfile"
+	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/etcdtest"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // TestBackupOfAnEtcdCluster saves what a controller has in an etcd cluster, restores it there, and
@@ -104,5 +111,32 @@ func TestBackupIntoNoFolder(t *testing.T) {
 	})
 	if !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "create it, or choose another path") {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestRestoreNeedsTheKeyOfTheLastRotation(t *testing.T) {
+	old, err := certs.NewAuthority("test", 0)
+	require.NoError(t, err)
+	next, err := old.Successor(false)
+	require.NoError(t, err)
+	db, err := memstore.Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+		return state.Claims.Put(tx, state.Claim{Key: state.SealingClaim, Owner: certs.KeyID(next.Certificate).String()})
+	})
+	require.NoError(t, err)
+	write, err := backup.Begin(t.Context(), "lab", db)
+	require.NoError(t, err)
+	name := filepath.Join(t.TempDir(), "b")
+	_, err = backupfile.Save(name, write)
+	require.NoError(t, err)
+	for ca, want := range map[*certs.Authority]error{old: cluster.ErrConflict, next: nil} {
+		e := Environment{Log: io.Discard, Config: config.Cluster{Name: "lab", TimeScale: 1}}
+		e.Config.PKI.Directory, e.Config.Controller.Directory = t.TempDir(), t.TempDir()
+		require.NoError(t, ca.Save(e.Config.PKI.CAFile(), e.Config.PKI.CAKeyFile()))
+		if _, _, err := e.RestoreStore(t.Context(), name, backupfile.Restoring{}); !errors.Is(err, want) {
+			t.Errorf("with %d keys: got %v, want %v", len(ca.Keys()), err, want)
+		}
 	}
 }

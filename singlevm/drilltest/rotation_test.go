@@ -168,6 +168,7 @@ func TestMachineRotation(t *testing.T) {
 	shell(m1, "! ciao status --admin", "the thief of the former CA can read it")
 	shell(m1, `ciao create repository safe $PWD/safe --cluster --password-file safe.key; ciao backup --repository safe --wait; ciao delete repository vault
 		rm ann.pem; ciao create certificate ann --tenant shop; ann login ann.pem; cp ann.pem owner.pem; `+readSecret, "sesame")
+	shell(m1, "ciao uncordon m4; ! ciao status --admin", "run `ciao join` there")
 	must("boot", m4.Boot(ctx))
 	must("join again", s.join(ctx, m4, m2))
 	shell(m1, "ciao show node m4 -f '{{.id}}'", id)
@@ -179,6 +180,7 @@ func TestMachineRotation(t *testing.T) {
 		shell(m, "ciao stop controller")
 	}
 	shell(m1, `cp /etc/ciao/pki/ca.pem third.pem; ciao store restore --force before.backup; ciao start controller; cmp /etc/ciao/pki/ca.pem third.pem; `+readSecret, "sesame")
+	shell(m1, "! ciao status --admin", "from before a theft")
 	database, err := s.instance(ctx, "db")
 	must("find the database", err)
 	shell(m1, "ciao store settle; ciao --admin --tenant shop move --wait "+database)

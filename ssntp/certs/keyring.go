@@ -99,6 +99,18 @@ func (r Keyring) Find(c *x509.Certificate) (Key, bool) {
 	return Key{}, false
 }
 
+// ByID returns the key whose certificates have a [KeyID], given as text. An empty id means the
+// first key.
+func (r Keyring) ByID(id string) (Key, bool) {
+	for _, k := range r {
+		public, err := x509.MarshalPKIXPublicKey(k.signer.Public())
+		if id == "" || err == nil && KeyID(&x509.Certificate{RawSubjectPublicKeyInfo: public}).String() == id {
+			return k, true
+		}
+	}
+	return Key{}, false
+}
+
 // With returns the keys of both rings. A key is compromised if either says so.
 func (r Keyring) With(other Keyring) Keyring {
 	r = slices.Clone(r)

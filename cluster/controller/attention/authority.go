@@ -16,6 +16,7 @@ const (
 type AuthorityFacts struct {
 	Expires               time.Time // of the oldest CA in use; zero if unknown
 	Rotating, Compromised bool
+	PredatesTheft         bool      // the store is a backup from before a compromised CA was replaced
 	Since                 time.Time // of the rotation's step
 	Obstacles             []cluster.RotationObstacle
 }
@@ -34,6 +35,9 @@ func Authority(f AuthorityFacts, now time.Time) *cluster.Concern {
 	switch {
 	case f.Compromised:
 		return concern(cluster.Error, cluster.CauseRotation, "the replacement of the compromised CA is unfinished, so stolen credentials still work", detail, f.Since, next)
+	case f.PredatesTheft:
+		next.Advice, next.Command = "End them again, as root on a controller", "ciao rotate ca --compromised"
+		return concern(cluster.Error, cluster.CauseExposed, "the restored store has the passwords, API keys and tokens from before a theft", "", time.Time{}, next)
 	case !f.Expires.IsZero() && left < authorityWarning:
 		next.Advice = "Replace it as root on a controller; the cluster cannot be managed after that day"
 		return concern(severity, cluster.CauseCAExpiry, "the cluster's CA expires on "+f.Expires.UTC().Format(time.DateOnly), detail, time.Time{}, next)

@@ -6,7 +6,7 @@
 // # What is guaranteed
 //
 //   - A step begins only when every machine has completed the previous one, except for disconnected
-//     nodes that the operator skips. Controllers take it one at a time.
+//     nodes that are skipped or lost. Controllers take it one at a time.
 //   - Only a caller with the new key begins or advances a rotation. That key is never stored, and
 //     goes only to the machines of controllers.
 //   - After a theft, a machine gets nothing, and its reports do not count, without the code that an
@@ -44,7 +44,7 @@ type Manager struct {
 // sweepTime bounds the work of one request.
 const sweepTime = 5 * time.Second
 
-var errNoKey = fmt.Errorf("%w: this controller has not loaded the new CA's key yet", cluster.ErrUnavailable)
+var errNoKey = fmt.Errorf("%w: this controller does not have the new CA's key yet; start the one that began the rotation, and try again", cluster.ErrUnavailable)
 
 func (m *Manager) update(ctx context.Context, change func(store.Tx) error) error {
 	_, err := m.Store.Update(store.MakingRoom(ctx), change)
@@ -173,7 +173,8 @@ func (m *Manager) complete(ctx context.Context, row state.Rotation, status api.R
 	err := m.update(ctx, func(tx store.Tx) (err error) {
 		if now := state.RotationOf(tx); now.CA == row.CA && now.Step == row.Step && len(now.Obstacles(tx)) == 0 {
 			now.Step, now.Since = now.Step.Next(), time.Now().UTC()
-			err = state.Rotations.Put(tx, now)
+			sealing := state.Claim{Key: state.SealingClaim, Owner: certs.KeyID(m.active(row.Certificate).Certificate).String()}
+			err = errors.Join(state.Rotations.Put(tx, now), state.Claims.Put(tx, sealing))
 		}
 		status = describe(tx)
 		return err

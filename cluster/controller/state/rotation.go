@@ -42,6 +42,18 @@ var (
 	RotationNodes = table("rotation-nodes", func(p RotationProgress) string { return p.Node })
 )
 
+// SealingClaim is the claim whose owner is the certs.KeyID of the CA that encrypts the store's
+// secrets. A cluster that still has its first CA lacks it.
+const SealingClaim = "ca-key"
+
+// PredatesTheft reports whether the store was last sealed with a key that has since been stolen, as
+// after the restore of an older backup.
+func PredatesTheft(r store.Reader, ca *certs.Authority) bool {
+	claim, _ := Claims.Get(r, SealingClaim)
+	key, _ := ca.Keys().ByID(claim.Owner)
+	return key.Compromised
+}
+
 // RotationOf returns the rotation in progress, or zero.
 func RotationOf(r store.Reader) Rotation {
 	row, _ := Rotations.Get(r, RotationKey)
@@ -116,7 +128,8 @@ func (o Rotation) Obstacles(r store.Reader) []cluster.RotationObstacle {
 		missing, list := n.State == cluster.NodeMissing, &stuck
 		obstacle := cluster.RotationObstacle{Node: n.ID, Name: NodeName(n)}
 		switch {
-		case p.Step.Reached(o.Step) && (!controller || p.Controller.Reached(o.Step)), !controller && slices.Contains(o.Skipped, n.ID):
+		case p.Step.Reached(o.Step) && (!controller || p.Controller.Reached(o.Step)),
+			!controller && (slices.Contains(o.Skipped, n.ID) || missing && n.Lost()):
 			continue
 		case missing && controller:
 			obstacle.Reason = "it is a controller, and is not connected; start it, or run `ciao demote node " + obstacle.Name + "`"

@@ -14,14 +14,19 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-const afterRotation = "The CA is replaced. Join tokens were deleted. Back the cluster up now: earlier backups lack the new key."
+const afterRotation = "The CA is replaced, and join tokens were deleted.\n" + saveNewKey
+
+const saveNewKey = "warning: no backup has the new key yet, and without it, secrets in later backups of the store are lost. " +
+	"Run `ciao store backup --keys FILE` and keep the file elsewhere, or back up to the cluster's repository."
 
 const afterTheft = `The CA is replaced. All earlier certificates, API keys, passwords, second factors and tokens have ended.
 The thief may still know every secret, and may have changed the cluster. Next:
   1. Look for intruders in ` + "`ciao list users --admin`, `ciao list instances --admin` and `ciao list audit --admin`" + `.
   2. Replace the cluster's repository with one that has a new address, password and credentials, and back up to it.
   3. Issue new logins with ` + "`ciao create certificate` and `ciao update user NAME --invite`" + `.
-  4. Have all tenants change their secrets, registry logins, repositories and channels.`
+  4. Have all tenants change their secrets, registry logins, repositories and channels.
+  5. Replace the other keys on the stolen disk: those of the web UI, Ceph, the DNS hook and the identity provider.
+` + saveNewKey
 
 // Rotate is `ciao rotate`.
 func (Commands) Rotate() *cli.Command {
@@ -69,7 +74,7 @@ func rotate(run *cli.Context, rotation install.Rotation) error {
 	if done.Compromised {
 		fmt.Fprintln(run.App.Writer, afterTheft)
 	} else {
-		rotation.Tell(afterRotation)
+		fmt.Fprintln(run.App.Writer, afterRotation)
 	}
 	for _, name := range done.Skipped {
 		rotation.Tell("Node " + name + " was skipped, and still trusts the old CA. When it is back, run `ciao join` there with a new token; it keeps its data.")

@@ -2,6 +2,7 @@ package cnci
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/rand"
@@ -88,7 +89,8 @@ func (d *Driver) issue(ctx context.Context, c carrier, key crypto.Signer) error 
 	if !belongs(leaf, key) {
 		return fmt.Errorf("%w: the controller issued a certificate for another key than that of CNCI %s", cluster.ErrInvalid, c.ID)
 	}
-	return (&certs.Pair{Certificate: leaf, Key: key}).Replace(c.File(certificateFile), c.File(keyFile))
+	pair := certs.Pair{Certificate: leaf, Key: key}
+	return cmp.Or(pair.Replace(c.File(certificateFile), c.File(keyFile)), os.Chmod(c.File(certificateFile), 0o600))
 }
 
 // key reads the private key, or makes one.
