@@ -28,7 +28,10 @@ func runWeb(ctx context.Context, e Environment) error {
 	if _, err := os.Stat(e.Config.PKI.CAFile()); err != nil {
 		return fmt.Errorf("%w; copy ca.pem from the controller's machine into pki.directory", err)
 	}
-	parts := []part{e.untilNewAuthority()} // the supervisor restarts it as root
+	var parts []part
+	if os.Getenv(supervise.Mark) != "" { // only a supervisor can restart it as root
+		parts = append(parts, e.untilNewAuthority())
+	}
 	access := e.apiClient()
 	access.Anonymous = true
 	anonymous, err := client.New(access)
