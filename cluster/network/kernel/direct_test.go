@@ -25,7 +25,8 @@ func datagram(from, to *instance, mark string) []byte {
 
 // announcement is a frame of an instance for all.
 func announcement(from *instance, mark string) []byte {
-	return ethernet(broadcast, from.mac, unix.ETH_P_IP, udp(from.address, netip.MustParseAddr("172.16.0.255"), 7, 7, []byte(mark)))
+	// Not port 7, whose servers would answer each other for ever, and overflow the captures.
+	return ethernet(broadcast, from.mac, unix.ETH_P_IP, udp(from.address, netip.MustParseAddr("172.16.0.255"), 9, 9, []byte(mark)))
 }
 
 // underlayOf captures what comes to a node, tunnelled frames as they are on the way.
@@ -196,7 +197,7 @@ func TestPeersOfOneNetworkAreStrangersInAnother(t *testing.T) {
 	spread(red, redToo)
 	far, farControl, near := networktest.Listen(t, victim.Space, "eth0"), networktest.Listen(t, control.Space, "eth0"), networktest.Listen(t, mate.Space, "eth0")
 	inject := func(key uint32, mark string) {
-		frame := ethernet(broadcast, "02:00:ac:10:00:63", unix.ETH_P_IP, udp(victim.address, netip.MustParseAddr("172.16.0.255"), 7, 7, []byte(mark)))
+		frame := ethernet(broadcast, "02:00:ac:10:00:63", unix.ETH_P_IP, udp(victim.address, netip.MustParseAddr("172.16.0.255"), 9, 9, []byte(mark)))
 		m2.space().Do(sendUDP(m2.facts.Underlay, m1.facts.Underlay, vxlan(key, frame)))
 	}
 	inject(4401, "into its own network")
