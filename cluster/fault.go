@@ -7,7 +7,7 @@ import (
 
 // Fault is a part of a connected node that has not worked for some time.
 type Fault struct {
-	Cause Cause  `json:"cause" doc:"engine, disk, slow-disk, tunnel or mtu"`
+	Cause Cause  `json:"cause" doc:"engine, disk, slow-disk, tunnel, mtu or storage"`
 	Kind  Kind   `json:"kind,omitempty" doc:"with engine: the instances that it runs"`
 	Peer  string `json:"peer,omitempty" doc:"with tunnel and mtu: id of the node at the other end"`
 	MTU   int    `json:"mtu,omitempty" doc:"with mtu: the size of the largest packets that have passed"`

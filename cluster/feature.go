@@ -66,6 +66,8 @@ const (
 
 	FeatureMesh     Feature = "mesh"     // it follows the list of members, and can encrypt its tunnels
 	FeatureRotation Feature = "rotation" // it can replace the CA
+
+	FeatureCephFiles Feature = "ceph_files" // it mounts file systems that are in Ceph
 )
 
 // Features are those of this program.
@@ -80,7 +82,7 @@ func Features() []Feature {
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
 		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies, FeatureIngressPorts,
 		FeatureIngress, FeatureRouteOptions, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
-		FeatureMesh, FeatureRotation,
+		FeatureMesh, FeatureRotation, FeatureCephFiles,
 	}
 }
 

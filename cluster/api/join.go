@@ -103,10 +103,11 @@ type SharedNetwork struct {
 
 // SharedStorage is the part storage of SharedSettings.
 type SharedStorage struct {
-	Ceph SharedCeph `json:"ceph"`
+	Ceph        SharedCeph `json:"ceph"`
+	Filesystems string     `json:"filesystems,omitempty"`
 }
 
-// SharedCeph says where disks are kept in Ceph. The files that it names are each machine's own.
+// SharedCeph says where volumes are kept in Ceph. The files that it names are each machine's own.
 type SharedCeph struct {
 	Pool          string `json:"pool"`
 	Namespace     string `json:"namespace"`

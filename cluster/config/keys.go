@@ -174,9 +174,11 @@ const (
 // Storage says where volumes are kept, in addition to the nodes.
 type Storage struct {
 	Ceph Ceph `yaml:"ceph,omitempty"`
+	// the default storage of new volumes of containers and processes; empty is local
+	Filesystems cluster.Storage `yaml:"filesystems,omitempty"`
 }
 
-// Ceph is a Ceph cluster in which the disks of volumes are kept.
+// Ceph is a Ceph cluster in which volumes are kept.
 type Ceph struct {
 	Pool          string `yaml:"pool"`          // of RBD; empty means no Ceph
 	Namespace     string `yaml:"namespace"`     // in the pool; empty is the default one

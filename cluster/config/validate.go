@@ -23,6 +23,9 @@ func (c *Cluster) validate() cluster.Problems {
 	c.validateAddresses(&problems)
 	c.validateAmounts(&problems)
 	c.Storage.Ceph.validate(&problems)
+	c.Storage.Filesystems.Check("storage.filesystems", &problems)
+	problems.AddIf(c.Storage.Filesystems == cluster.StorageCeph && c.Storage.Ceph.Pool == "",
+		"storage.filesystems", "is ceph, but no pool is set; set storage.ceph.pool, or remove this key")
 	problems.AddIf(c.Launcher.Hostname != "" && !cluster.ValidHostname(c.Launcher.Hostname),
 		"launcher.hostname", "%q is not a host name; use at most 253 letters, digits, hyphens and dots", c.Launcher.Hostname)
 	problems.AddLabels("launcher.labels", c.Launcher.Labels)

@@ -305,6 +305,6 @@ func (e Environment) shared() api.SharedSettings {
 			Blocked:  append([]string{}, c.Network.Blocked...), // a list, also where it is empty
 			Allowed:  c.Network.Allowed,
 		},
-		Storage: api.SharedStorage{Ceph: api.SharedCeph(c.Storage.Ceph)},
+		Storage: api.SharedStorage{Ceph: api.SharedCeph(c.Storage.Ceph), Filesystems: string(c.Storage.Filesystems)},
 	}
 }

@@ -36,6 +36,9 @@ type Request struct {
 	Maintain *Maintain `json:"maintain,omitempty"`
 	Probe    *Probe    `json:"probe,omitempty"`
 
+	// ProbeStorage succeeds if the node reaches Ceph now.
+	ProbeStorage bool `json:"probe_storage,omitempty"`
+
 	Move *Move `json:"move,omitempty"`
 
 	Files *Files `json:"files,omitempty"`
