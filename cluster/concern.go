@@ -73,8 +73,8 @@ const (
 	CauseNoBackup   Cause = "no-backup"  // backup runs have left a volume without a backup
 	CauseReturned   Cause = "returned"   // a lost node has returned with data that was replaced meanwhile
 
-	CauseFull      Cause = "full"       // a node, its disk, the store or a quota is full, or nearly
-	CauseStorage   Cause = "storage"    // a node cannot reach shared storage
+	CauseFull      Cause = "full"       // a node, its disk, a volume, the store or a quota is full, or nearly
+	CauseStorage   Cause = "storage"    // shared storage is unreachable or full
 	CauseNoGateway Cause = "no-gateway" // a subnet has no working CNCI
 	CauseStandIn   Cause = "stand-in"   // a stand-in has replaced a subnet's CNCI
 	CauseUnsettled Cause = "unsettled"  // a restored store has not been settled

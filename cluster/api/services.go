@@ -120,7 +120,7 @@ type PutService struct {
 	Count    *int                 `json:"count,omitempty" doc:"number of instances; if absent, it keeps its count, or starts with 1"`
 	Labels   map[string]string    `json:"labels,omitempty" maxProperties:"64"`
 	Update   cluster.UpdatePolicy `json:"update,omitzero" required:"false"`
-	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without requirements.together or volumes, other than ephemeral read-only copies of images"`
+	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without requirements.together or volumes, other than ephemeral read-only copies of images; by default, those with all their data in Ceph restart on another node"`
 	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk, and to swap, drop or cover a mount that has data"`
 	TakeOver bool                 `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload, and to get the volumes that another project's service has left"`
 

@@ -32,8 +32,8 @@ type Volume struct {
 	State       cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, restoring, deleting, failed or lost"`
 	Content     cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
 	Storage     cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
-	SizeMiB     int64                 `json:"size_mib"`
-	UsedMiB     int64                 `json:"used_mib,omitempty" doc:"disk space that it takes on its node, rounded up; absent until it is measured, and for a volume in Ceph"`
+	SizeMiB     int64                 `json:"size_mib" doc:"a hard limit, except for a local filesystem"`
+	UsedMiB     int64                 `json:"used_mib,omitempty" doc:"space that its data takes, rounded up; absent until it is measured; in Ceph, only a mounted filesystem is measured"`
 	Growing     bool                  `json:"growing,omitempty" doc:"its disk does not have that size yet"`
 	NoBackup    bool                  `json:"no_backup,omitempty" doc:"backups leave it out"`
 	Image       string                `json:"image" doc:"name of the image that it was copied from"`
@@ -91,6 +91,12 @@ type CreateVolume struct {
 	Part    string          `json:"part,omitempty" maxLength:"255" doc:"if from has several parts: the name or path of a volume, the path of a VOLUME, or root_disk"`
 
 	NoBackup bool `json:"no_backup,omitempty" doc:"backups leave it out"`
+}
+
+// VolumeDefaults helps a client to choose the sizes of new volumes.
+type VolumeDefaults struct {
+	Filesystems cluster.Storage `json:"filesystems" doc:"local or ceph: the storage of a new filesystem volume that names none"`
+	FreeMiB     *int64          `json:"free_mib,omitempty" doc:"what is left of the tenant's quota disk_mib; absent if that is unlimited"`
 }
 
 // UpdateVolume transfers a volume to a project.

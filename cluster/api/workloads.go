@@ -94,7 +94,7 @@ type CreateWorkload struct {
 	Ports        []PortSpec            `json:"ports,omitempty" maxItems:"264" doc:"published ports"`
 	Volumes      []VolumeSpec          `json:"volumes,omitempty" maxItems:"64"`
 	Privileged   bool                  `json:"privileged,omitempty"`
-	Restart      cluster.RestartPolicy `json:"restart,omitempty" doc:"on-node (the default), or any-node for a VM whose disks are all in Ceph"`
+	Restart      cluster.RestartPolicy `json:"restart,omitempty" doc:"on-node (the default), or any-node for an instance whose writable data is all in Ceph"`
 	OnExit       cluster.ExitPolicy    `json:"on_exit,omitempty" doc:"stay (the default), restart-on-failure or restart: what happens when an instance exits on its own"`
 	Drain        cluster.DrainOrder    `json:"drain,omitempty" doc:"stop-first (the default) or start-first"`
 	StopGrace    string                `json:"stop_grace,omitempty" doc:"a duration such as 10s"`
