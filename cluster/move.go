@@ -31,7 +31,7 @@ type MoveOptions struct {
 }
 
 // Move takes an instance, a volume or a snapshot to another node, with everything that must share
-// its node.
+// its node. A conversion takes a volume to another storage instead.
 type Move struct {
 	ID     string `json:"id"`
 	Tenant string `json:"tenant"`
@@ -52,6 +52,10 @@ type Move struct {
 	Chosen     bool        `json:"chosen,omitempty"`     // the cluster chose To, and may choose again
 	Refused    []string    `json:"refused,omitempty"`    // ids of chosen nodes that refused the move
 
+	// Storage is the target of a conversion. From and To are then both the node that copies the
+	// volume, or empty if it has no data, and Instances are the volume's users.
+	Storage Storage `json:"storage,omitempty"`
+
 	Phase    MovePhase    `json:"phase"`
 	Reason   string       `json:"reason,omitempty"`
 	Cause    Cause        `json:"cause,omitempty"`
@@ -69,6 +73,9 @@ type Move struct {
 	Created  time.Time `json:"created"`
 	Finished time.Time `json:"finished,omitzero"`
 }
+
+// Converts reports whether the move is a conversion.
+func (m Move) Converts() bool { return m.Storage != "" }
 
 // Receives reports whether a node is the target of an attempt that may still be committed. It then
 // needs the images and secrets of the instances.

@@ -60,6 +60,8 @@ type Volume struct {
 	Created   time.Time `json:"created"`
 	// SizeMiB before a user grew the volume; a service matches its entries to disks by this size
 	DeclaredMiB int64 `json:"declared_mib,omitempty"`
+	// Token when a conversion last decided Storage; it orders the conversions that nodes remember
+	Converted uint64 `json:"converted,omitempty"`
 
 	Lineage   string `json:"lineage,omitempty"`   // see LineageID
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data

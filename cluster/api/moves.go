@@ -19,6 +19,12 @@ type NewMove struct {
 	cluster.MoveOptions
 }
 
+// Conversion moves a filesystem volume to another storage.
+type Conversion struct {
+	Storage  cluster.Storage  `json:"storage" maxLength:"16" doc:"ceph or local"`
+	MaxPause cluster.Duration `json:"max_pause,omitempty" doc:"how long the last pass may take before the instances resume on the old storage; default 30s"`
+}
+
 // Move takes an instance, a volume or a snapshot to another node, with everything that must share
 // its node. It is listed for a while after it has ended.
 type Move struct {
@@ -36,13 +42,15 @@ type Move struct {
 	Evacuation bool                `json:"evacuation,omitempty" doc:"it is part of the evacuation of its source"`
 	Live       bool                `json:"live" doc:"it is a live migration; known once the target has accepted it"`
 
+	Storage cluster.Storage `json:"storage,omitempty" doc:"set if the move converts a volume to this storage; from and to are then the node that copies it, if any"`
+
 	Phase      cluster.MovePhase    `json:"phase" doc:"pending, copying, finishing, committed or undoing; at its end done, failed or cancelled"`
 	Reason     string               `json:"reason" doc:"why it waits, is being undone or has failed"`
 	Cause      cluster.Cause        `json:"cause,omitempty" doc:"of a failure, for programs: not-live, interrupted, full or no-node; later versions may add values"`
 	Progress   cluster.CopyProgress `json:"progress,omitzero"`
 	Left       cluster.Duration     `json:"left,omitempty" doc:"estimated time; missing if unknown"`
 	Attempts   int                  `json:"attempts" doc:"how many have begun"`
-	Cancelling bool                 `json:"cancelling,omitempty" doc:"an operator has cancelled it"`
+	Cancelling bool                 `json:"cancelling,omitempty" doc:"a user has cancelled it"`
 	Warnings   []string             `json:"warnings,omitempty"`
 
 	Sent     int64            `json:"sent,omitempty" doc:"bytes, once it is committed"`

@@ -62,7 +62,13 @@ type Move struct {
 	Address netip.AddrPort      `json:"address,omitzero"` // of the target
 	Options cluster.MoveOptions `json:"options,omitzero"`
 
-	// MoveInstall: the new tokens of the volumes, by id
+	// Storage, in MoveBegin, makes the attempt a conversion of the only volume in MoveSet. One node
+	// is then both source and target, and gets neither MoveExpect nor MoveDiscard. MoveInstall also
+	// leaves the instances stopped until their next generation. MoveDrop erases only the old copy,
+	// and the node remembers the attempt until MoveForget. MoveRelease fails after MoveInstall.
+	Storage cluster.Storage `json:"storage,omitempty"`
+
+	// MoveInstall: the new tokens of the volumes, by id; MoveBegin of a conversion: the present one
 	Tokens map[string]uint64 `json:"tokens,omitempty"`
 }
 
@@ -110,4 +116,7 @@ type Attempt struct {
 	Instances []string `json:"instances,omitempty"`
 	Volumes   []string `json:"volumes,omitempty"`
 	Snapshots []string `json:"snapshots,omitempty"`
+	// of a conversion: its target, and whether the old copy is erased
+	Storage cluster.Storage `json:"storage,omitempty"`
+	Dropped bool            `json:"dropped,omitempty"`
 }
