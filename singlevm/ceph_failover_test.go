@@ -32,14 +32,12 @@ func TestCephFailover(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
 	}
-	c := cephtest.Start(t) // before the machine is looked at
+	c := ownCeph(t)
 	m := newMachine(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*commandLimit)
 	defer cancel()
-	m.must("setup", "--nodes", "2", "--storage", storagePart(t, c))
-	operator := m.user(operatorName)
-	m.reachingCeph(ctx, operator, 2)
-	blue := operator.ForTenant("blue")
+	m.must("setup", "--nodes", "2", "--ceph")
+	blue := m.user(operatorName).ForTenant("blue")
 	_, err := blue.CreateWorkload(ctx, api.NewWorkload("counter", cluster.Private, cluster.WorkloadSpec{
 		Kind:         cluster.KindVM,
 		Restart:      cluster.RestartAnyNode,

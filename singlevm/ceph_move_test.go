@@ -17,9 +17,8 @@ func TestCephLiveMove(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
 	}
-	c := cephtest.Start(t) // before the machine is looked at
-	s := newMover(newMachine(t), 2, "--storage", storagePart(t, c))
-	s.reachingCeph(s.ctx, s.user(operatorName), 2)
+	c := ownCeph(t)
+	s := newMover(newMachine(t), 2, "--ceph")
 	s.createVolume("data", 8)
 	g := s.newGuest(api.CreateWorkload{Volumes: []api.VolumeSpec{{Image: tinyImage}, {Volume: "data"}}})
 	boot, image := g.bootID(), cephtest.Pool+"/"+s.volume("data").ID

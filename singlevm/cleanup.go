@@ -40,7 +40,7 @@ func (s *Setup) Cleanup(ctx context.Context) error {
 	}
 	defer unlock()
 	var problems []error
-	for _, one := range []step{
+	for _, one := range append(s.cephStep("instances and their mounts in Ceph", s.removeCephUsers), []step{
 		{"daemons and everything that they started", s.removeDaemons},
 		{"containers, engine networks and the image", s.removeContainers},
 		{"processes of instances", s.removeProcesses},
@@ -48,7 +48,7 @@ func (s *Setup) Cleanup(ctx context.Context) error {
 		{"network namespaces", s.removeNamespaces},
 		{"egress: firewall and routing settings", s.firewall.Remove},
 		{"underlay", s.removeUnderlay},
-	} {
+	}...) {
 		problems = append(problems, s.steps(ctx, []step{one}))
 	}
 	if err := errors.Join(problems...); err != nil {

@@ -55,6 +55,7 @@ func (s *Setup) checks() []check {
 			return lack(need.Check(ctx, installCommand))
 		}})
 	}
+	checks = append(checks, s.cephChecks()...)
 	// optional, but old ones do not work
 	for _, need := range packages.For(packages.Machines) {
 		if need.Here() {

@@ -75,7 +75,7 @@ func (s *Setup) keepSettings() error {
 // keepStorage saves the part "storage" of the cluster files for this setup, later ones and later
 // nodes.
 func (s *Setup) keepStorage() error {
-	if s.config.Storage == "" {
+	if s.config.Storage == "" && !s.wantsCeph() {
 		return nil
 	}
 	text, err := s.storageSection()
@@ -85,8 +85,11 @@ func (s *Setup) keepStorage() error {
 	return replaceFile(s.layout.storageFile(), []byte(text), 0o600)
 }
 
-// storageSection returns the section of --storage, or else the saved one, which may be empty.
+// storageSection returns the section of --ceph or --storage, or else the saved one, if any.
 func (s *Setup) storageSection() (string, error) {
+	if s.wantsCeph() {
+		return s.layout.cephSection(), nil
+	}
 	if s.config.Storage == "" {
 		saved, err := os.ReadFile(s.layout.storageFile())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -158,16 +161,24 @@ func (s *Setup) giveToCaller() error {
 			return fmt.Errorf("give the certificate of %s to %s: %w", name, caller.Username, err)
 		}
 	}
+	if ceph := s.layout.ceph(); ceph.Created() {
+		return os.Chown(ceph.AdminKeyring(), uid, gid)
+	}
 	return nil
 }
 
 // environmentText are the variables with which a tenant's user, who is an operator too on this
 // machine, reaches the cluster, for a shell to evaluate.
 func (s *Setup) environmentText(name, id string) (string, error) {
+	var ceph string
+	if s.wantsCeph() {
+		ceph = s.layout.ceph().Configuration()
+	}
 	return templates.Render("singlevm/environment.sh", struct {
 		Controller, Tenant                             string
 		Certificate, AdminCertificate, CA, ClusterFile string // files
 		Programs                                       string // their folder
+		Ceph                                           string // its configuration file, after --ceph
 	}{
 		Controller:       s.layout.apis(),
 		Tenant:           id,
@@ -176,6 +187,7 @@ func (s *Setup) environmentText(name, id string) (string, error) {
 		CA:               s.layout.userCA(),
 		ClusterFile:      s.layout.controllers()[0].member().ClusterFile(),
 		Programs:         s.config.Programs,
+		Ceph:             ceph,
 	})
 }
 

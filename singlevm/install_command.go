@@ -25,7 +25,7 @@ func (c *commands) install() *cli.Command {
 		UsageText: "  singlevm install --dry-run",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "tests", Destination: &tests, Usage: "also install what building and testing ciao needs"},
-			&cli.BoolFlag{Name: "ceph", Destination: &ceph, Usage: "also install what the Ceph tests need"},
+			&cli.BoolFlag{Name: "ceph", Destination: &ceph, Usage: "also install Ceph, for setup --ceph and for tests"},
 			&cli.BoolFlag{Name: "linters", Destination: &linters, Usage: "also install the linters for ciao's scripts"},
 			&cli.BoolFlag{Name: "browser", Destination: &browser, Usage: "also install Chromium, for the tests of the web UI"},
 			&cli.BoolFlag{Name: "firefox", Destination: &firefox, Usage: "also install Firefox, for the tests of the web UI"},

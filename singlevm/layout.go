@@ -1,6 +1,10 @@
 package singlevm
 
-import "path/filepath"
+import (
+	"path/filepath"
+
+	"github.com/ciaocloud/ciao/cluster/storage/ceph/miniceph"
+)
 
 // Names and addresses of the cluster's underlay. 198.51.100.0/24 is TEST-NET-2 (RFC 5737), as
 // ciao's own singlevm had it.
@@ -55,6 +59,11 @@ func (l layout) importing() string          { return filepath.Join(l.root, "impo
 func (l layout) program(name string) string { return filepath.Join(l.root, "programs", name) }
 func (l layout) lock() string               { return filepath.Join(l.root, "lock") }
 func (l layout) leases() string             { return filepath.Join(l.gateway(), "leases") }
+
+// exists after --ceph
+func (l layout) ceph() miniceph.Cluster {
+	return miniceph.Cluster{Directory: filepath.Join(l.root, "ceph")}
+}
 
 // of the machine, at the moment
 func (l layout) nameServers() string { return filepath.Join(l.gateway(), "resolv.conf") }

@@ -34,8 +34,7 @@ func (c *commands) node() *cli.Command {
 			c.nodeList(), c.nodeAdd(), c.nodeRemove(),
 			c.nodeFault("stop", "Simulate a power failure: kill a node's launcher, CNCIs, containers and network", stopped),
 			c.nodeFault("freeze", "Freeze all processes of a node", frozen),
-			c.nodeFault("partition", "Drop all network traffic of a node", partitioned),
-			c.nodeHeal(),
+			c.nodePartition(), c.nodeHeal(),
 		},
 	}
 }
@@ -80,6 +79,22 @@ func (c *commands) nodeRemove() *cli.Command {
 func (c *commands) nodeFault(name, usage string, wanted fault) *cli.Command {
 	do := func(s *Setup, ctx context.Context, number int) error { return s.Break(ctx, number, wanted) }
 	return c.onNode(name, usage, do, "is "+string(wanted)+"; `singlevm node heal` undoes it")
+}
+
+func (c *commands) nodePartition() *cli.Command {
+	var from string
+	do := func(s *Setup, ctx context.Context, number int) error {
+		wanted, known := map[string]fault{"cluster": partitioned, "ceph": partitionedCeph, "both": partitionedBoth}[from]
+		if !known {
+			return terminal.Usage("--from must be cluster, ceph or both, not %q", from)
+		}
+		return s.Break(ctx, number, wanted)
+	}
+	command := c.onNode("partition", "Drop a node's traffic with the cluster, with Ceph, or both", do, "is partitioned; `singlevm node heal` undoes it")
+	command.Flags = []cli.Flag{
+		&cli.StringFlag{Name: "from", Value: "cluster", Destination: &from, Usage: "`WHAT` the node cannot reach: cluster, ceph or both"},
+	}
+	return command
 }
 
 func (c *commands) nodeHeal() *cli.Command {

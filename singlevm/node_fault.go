@@ -35,6 +35,9 @@ const (
 	// nothing of it runs on, as if its processors had stopped
 	frozen      fault = "frozen"
 	partitioned fault = "partitioned" // it runs, and no packet leaves or enters it by the underlay
+
+	partitionedCeph fault = "partitioned from Ceph"
+	partitionedBoth fault = "partitioned from the cluster and Ceph"
 )
 
 func (n node) faultFile() string { return filepath.Join(n.home(), "fault") }
@@ -65,6 +68,9 @@ func (s *Setup) Break(ctx context.Context, number int, wanted fault) error {
 	if id == "" {
 		return fmt.Errorf("%w: node %d has not joined yet; `singlevm setup` completes it", cluster.ErrConflict, number)
 	}
+	if (wanted == partitionedCeph || wanted == partitionedBoth) && !s.layout.ceph().Created() {
+		return fmt.Errorf("%w: this cluster has no Ceph of its own; `singlevm setup --ceph` starts one", cluster.ErrConflict)
+	}
 	if err := replaceFile(n.faultFile(), []byte(wanted+"\n"), 0o644); err != nil {
 		return err
 	}
@@ -73,6 +79,10 @@ func (s *Setup) Break(ctx context.Context, number int, wanted fault) error {
 		return s.stopNode(ctx, n, id)
 	case frozen:
 		return s.freezeNode(ctx, n, id)
+	case partitionedCeph:
+		return n.partitionCeph()
+	case partitionedBoth:
+		return errors.Join(n.partitionCeph(), partition(ctx, id))
 	default:
 		return partition(ctx, id)
 	}
@@ -119,7 +129,8 @@ func (s *Setup) healNode(ctx context.Context, n node) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(join(ctx, id), s.containersOf(ctx, id, s.engine.ContainerUnpause, engine.StatePaused), s.signalNode(ctx, n, id, unix.SIGCONT))
+	err = errors.Join(join(ctx, id), n.joinCeph(), n.signalCephClients(unix.SIGCONT),
+		s.containersOf(ctx, id, s.engine.ContainerUnpause, engine.StatePaused), s.signalNode(ctx, n, id, unix.SIGCONT))
 	if err == nil {
 		err = os.RemoveAll(n.faultFile())
 	}
@@ -129,9 +140,10 @@ func (s *Setup) healNode(ctx context.Context, n node) error {
 	return nil
 }
 
-// stopNode disconnects the node first, because a machine that loses its power says no goodbye.
+// stopNode disconnects the node first, because a machine that loses its power says no goodbye. Its
+// mappers die before its instances, so that nothing is flushed to Ceph.
 func (s *Setup) stopNode(ctx context.Context, n node, id string) error {
-	if err := partition(ctx, id); err != nil {
+	if err := errors.Join(partition(ctx, id), n.signalCephClients(unix.SIGKILL)); err != nil {
 		return err
 	}
 	// A controller would resign, and hand over its part in the store.
@@ -145,6 +157,10 @@ func (s *Setup) stopNode(ctx context.Context, n node, id string) error {
 // they would with the machine's memory. Its containers are killed, and keep their files.
 func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 	if err := s.startDaemons(ctx); err != nil { // all but this one
+		return err
+	}
+	// The launcher may have started a mapper just before it ended.
+	if err := errors.Join(n.signalCephClients(unix.SIGKILL), n.joinCeph()); err != nil {
 		return err
 	}
 	if err := launcher.SimulateReboot(n.directory()); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -162,12 +178,14 @@ func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 }
 
 // freezeNode cuts the node off first, because its kernel runs on and would answer. The launcher
-// stops before the rest, which it would report.
+// stops before the rest, which it would report. The mappers stop last, because a container that
+// waits for I/O cannot be paused.
 func (s *Setup) freezeNode(ctx context.Context, n node, id string) error {
 	return errors.Join(
 		partition(ctx, id),
 		s.signalNode(ctx, n, id, unix.SIGSTOP),
-		s.containersOf(ctx, id, s.engine.ContainerPause, engine.StateRunning))
+		s.containersOf(ctx, id, s.engine.ContainerPause, engine.StateRunning),
+		n.signalCephClients(unix.SIGSTOP))
 }
 
 // signalDaemons signals those of the named daemons that run.

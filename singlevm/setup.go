@@ -44,6 +44,8 @@ type Config struct {
 	MemoryStore *bool
 	// Ingress serves routes on all nodes and on localhost; nil keeps the current setting.
 	Ingress *bool
+	// Ceph starts a small Ceph for the volumes. It stays until the cleanup.
+	Ceph bool
 	// file with the part `storage` of the cluster file; empty leaves what an earlier setup was
 	// given
 	Storage  string
@@ -158,7 +160,7 @@ func (s *Setup) bringUp(ctx context.Context) error {
 	if s.config.Full {
 		images = append(images, step{"image " + debianImage, s.makeDebian})
 	}
-	err = s.steps(ctx, slices.Concat([]step{
+	err = s.steps(ctx, slices.Concat(s.cephStep("Ceph: a monitor and an OSD", s.createCeph), []step{
 		{"certificates and the cluster file", s.makeFiles},
 		{"underlay: bridge " + underlayBridge + ", " + underlayHost + " " + hostAddress, s.makeUnderlay},
 		{"image " + busyboxImage, s.makeImage},
@@ -167,7 +169,7 @@ func (s *Setup) bringUp(ctx context.Context) error {
 		{"daemons: gateway, dhcp, scheduler, controller, launchers", s.startDaemons},
 		{"the controller answers and the nodes are ready", s.joinNodes},
 		{"tenants " + fmt.Sprint(tenantNames) + " and workloads", s.makeTenants},
-	}, s.ingressSteps()))
+	}, s.cephStep("the nodes reach Ceph", s.awaitCeph), s.ingressSteps()))
 	if err != nil {
 		return err
 	}
@@ -248,6 +250,7 @@ func (s *Setup) daemons() ([]supervise.Daemon, error) {
 			return nil, err
 		}
 	}
+	daemons = append(daemons, s.layout.cephDaemons()...)
 	nodes, err := s.nodes()
 	for _, n := range nodes {
 		own, problem := n.daemons()
@@ -281,6 +284,9 @@ func (s *Setup) Wait(ctx context.Context) error {
 		return errNoCluster
 	}
 	if err := s.waitReady(ctx, bootLimit); err != nil {
+		return err
+	}
+	if err := s.awaitCeph(ctx); err != nil {
 		return err
 	}
 	return s.layout.webNode().member().AwaitWeb(ctx, s.supervisor)

@@ -24,7 +24,7 @@ const (
 	Cluster  Purpose = 1 << iota // a cluster with containers and processes
 	Machines                     // virtual machines, and their images
 	Tests                        // building and testing ciao
-	Ceph                         // the tests of disks in Ceph
+	Ceph                         // a small Ceph, and nodes that keep volumes in it
 	Node                         // a node of a cluster, without what ciao's own images are made of
 	Linters                      // checking the scripts in ciao's sources
 	Browser                      // the tests of the web UI
@@ -101,7 +101,7 @@ func all() []Need {
 
 		Need{Name: "qemu-system-x86_64", Why: "runs the virtual machines", For: Machines, least: "7.1"}.
 			names("qemu-system-x86", "qemu-system-x86-core", "qemu-system-x86"),
-		Need{Name: "qemu-img", Why: "makes their disks", For: Machines}.names("qemu-utils", "qemu-img", "qemu-img"),
+		Need{Name: "qemu-img", Why: "makes their disks", For: Machines | Ceph}.names("qemu-utils", "qemu-img", "qemu-img"),
 		Need{Name: "UEFI firmware", Why: "is the UEFI firmware of virtual machines", For: Machines, Optional: true, has: files("/usr/share/OVMF/*", "/usr/share/edk2/*")}.
 			names("ovmf", "edk2-ovmf", "edk2-ovmf"),
 		Need{Name: "mmdebstrap", Why: "builds images where none can be downloaded", For: Machines, Optional: true}.names("mmdebstrap", "mmdebstrap", "-"),
@@ -142,6 +142,9 @@ func all() []Need {
 		Need{Name: "QEMU's driver for Ceph", Why: "reads disks in Ceph", For: Ceph,
 			has: files("/usr/lib*/*qemu*/block-rbd.so", "/usr/lib/*/qemu/block-rbd.so")}.
 			names("qemu-block-extra", "qemu-block-rbd", "qemu-block-rbd"),
+		Need{Name: "qemu-storage-daemon", Why: "maps volumes in Ceph without the kernel's RBD driver", For: Ceph}.
+			names("qemu-system-common", "qemu-img", "qemu-img"),
+		Need{Name: "resize2fs", Why: "grows the file systems of volumes in Ceph", For: Ceph}.names("e2fsprogs", "e2fsprogs", "e2fsprogs"),
 	}
 }
 

@@ -4,4 +4,7 @@ export CIAO_ADMIN_CLIENT_CERT_FILE={{shell .AdminCertificate}}
 export CIAO_CA_CERT_FILE={{shell .CA}}
 export CIAO_TENANT_ID={{shell .Tenant}}
 export CIAO_CONFIG={{shell .ClusterFile}}
+{{- if .Ceph}}
+export CEPH_CONF={{shell .Ceph}}
+{{- end}}
 export PATH={{shell .Programs}}:"$PATH"

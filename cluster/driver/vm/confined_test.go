@@ -29,7 +29,7 @@ func TestConfined(t *testing.T) {
 		instance := b.instance()
 		instance.Spec.Requirements = cluster.Requirements{VCPUs: 3 * cluster.VCPU / 2, MemoryMiB: 96, Pids: 77}
 		b.begin(t, instance)
-		user := strconv.FormatUint(userOf(instance.ID), 10)
+		user := strconv.FormatUint(UserOf(instance.ID), 10)
 		if number, err := strconv.ParseUint(user, 10, 32); err != nil || number < firstUser || users[user] {
 			t.Errorf("it runs as user %s (%v), others as %v", user, err, users)
 		}

@@ -184,7 +184,7 @@ func (c carrier) command(m qemu.Machine, join []string) ([]string, error) {
 	line := []string{
 		"/bin/sh", "-c", fmt.Sprintf(`for group in %s; do echo 0 >"$group" || exit 1; done; exec "$@" %d>&1`, strings.Join(join, " "), logFile), "qemu",
 	}
-	return slices.Concat(line, as(userOf(c.ID), m.Accelerator.Kind), []string{binary}, arguments), nil
+	return slices.Concat(line, as(UserOf(c.ID), m.Accelerator.Kind), []string{binary}, arguments), nil
 }
 
 // as begins the command line of a program that runs as a user without capabilities and without
@@ -201,8 +201,8 @@ func as(id uint64, accelerator qemu.Kind) []string {
 // firstUser begins a range of 2^24 user ids that adduser, subuid(5) and systemd never assign.
 const firstUser = 2_000_000_000 // the id before it runs trial guests
 
-// userOf is the user id of an instance's QEMU. Each instance has its own.
-func userOf(id string) uint64 {
+// UserOf is the user id of an instance's QEMU. Each instance has its own.
+func UserOf(id string) uint64 {
 	sum := sha256.Sum256([]byte("user/" + id))
 	return firstUser + uint64(binary.BigEndian.Uint32(sum[:])>>8)
 }

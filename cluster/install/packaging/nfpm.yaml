@@ -35,7 +35,11 @@ overrides:
     depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce, restic, ca-certificates]
     recommends: [qemu-system-x86, qemu-utils, ovmf, apparmor, busybox-static, iproute2, iputils-ping,
       openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap, xz-utils, wireguard-go]
+    # For volumes in Ceph, with qemu-utils and e2fsprogs. qemu-storage-daemon is in qemu-utils or
+    # qemu-system-common, depending on the release.
+    suggests: [ceph-common, qemu-block-extra, qemu-system-common]
   rpm:
     depends: [/bin/sh, (moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
     recommends: [qemu-system-x86-core, qemu-img, edk2-ovmf, busybox, iproute, iputils,
       openssh-clients, mmdebstrap, debian-keyring, e2fsprogs, shadow-utils, xz, restic, ca-certificates]
+    suggests: [ceph-common, qemu-block-rbd]
