@@ -113,7 +113,8 @@ var least = map[string]Level{
 	"detach-volume": Member,
 	"delete-volume": Member,
 
-	"configure-volume": Member,
+	"get-volume-defaults": Viewer,
+	"configure-volume":    Member,
 
 	// Deleted data
 	"list-deletions":    Viewer,

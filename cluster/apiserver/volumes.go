@@ -28,6 +28,8 @@ func (s *Server) registerVolumes(to audiences) {
 	const tag = "volumes"
 	cases := s.config.Controller
 	handle(s, to.oneTenant, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
+	handle(s, to.oneTenant, operation("get-volume-defaults", http.MethodGet, "/volume-defaults", "Show the default storage of new volumes, and the quota that is left for them", tag),
+		s.volumeDefaults)
 	serveReads(s, to, controller.Of(cases, state.Volumes), s.volumeOf)
 	handleThing(s, to.tenants, operation("update-volume", http.MethodPatch, "/volumes/{ref}", "Transfer a volume to a project", tag),
 		s.updateVolume, s.volumeOf)
@@ -44,6 +46,17 @@ func (s *Server) registerVolumes(to audiences) {
 func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume]) (api.Volume, error) {
 	created, err := s.config.Controller.CreateVolume(ctx, scopeOf(ctx), controller.VolumeRequest(in.Body))
 	return s.volumeOf(created), err
+}
+
+func (s *Server) volumeDefaults(ctx context.Context, _ *struct{ ForTenant }) (api.VolumeDefaults, error) {
+	sample := cluster.Volume{Content: cluster.ContentFiles}
+	s.config.Controller.Site().DecideStorage(&sample)
+	defaults := api.VolumeDefaults{Filesystems: storageOf(sample)}
+	quota, used, err := s.config.Controller.Quota(ctx, scopeOf(ctx), scopeOf(ctx))
+	if quota.DiskMiB != cluster.Unlimited {
+		defaults.FreeMiB = new(max(0, int64(quota.DiskMiB)-used.DiskMiB))
+	}
+	return defaults, err
 }
 
 func (s *Server) deleteVolume(ctx context.Context, in *removal) (cluster.Volume, error) {

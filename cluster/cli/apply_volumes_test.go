@@ -41,6 +41,11 @@ func TestApplyVolumes(t *testing.T) {
 	expect(volumes(), "mine,10,")
 	works(t, "apply", "-f", file(t, withVolumes), "--wait")
 	expect(changes(t, "-f", file(t, strings.ReplaceAll(withVolumes, "8", "7"))))
+	refuses(t, 2, []string{"apply", "-f", file(t, "volumes: [{name: a, size_mib: 1, storage: ceph}]")}, "line 1", "has no Ceph")
+	elsewhere := ciao(t, "apply", "-f", file(t, strings.Replace(withVolumes, "size_mib: 8", "size_mib: 8, storage: ceph", 1)))
+	if elsewhere.code != 0 || strings.Count(elsewhere.err, "`ciao move --volume data --storage ceph`") != 1 {
+		t.Errorf("another storage: exit code %d, and %q", elsewhere.code, elsewhere.err)
+	}
 	works(t, "apply", "-f", file(t, "name: shop\nservices: []"), "--prune", "--wait")
 	expect(volumes(), "data,8,shop", "db-1-c,1,shop", "mine,10,")
 

@@ -111,3 +111,13 @@ func (c *Client) DeleteVolumes(ctx context.Context) error {
 		}
 	}
 }
+
+// VolumeDefaults returns the default storage of the tenant's new volumes, and the quota that is
+// left for them.
+func (c *Client) VolumeDefaults(ctx context.Context) (api.VolumeDefaults, error) {
+	defaults, err := get[api.VolumeDefaults](ctx, c, "volume-defaults", nil)
+	if noSuchRoute(err) { // an older controller keeps all file systems on nodes
+		return api.VolumeDefaults{Filesystems: cluster.StorageLocal}, nil
+	}
+	return defaults, err
+}

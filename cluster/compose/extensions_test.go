@@ -38,3 +38,14 @@ func TestEmptiedRestrictions(t *testing.T) {
 		})
 	}
 }
+
+func TestStorageOfVolumes(t *testing.T) {
+	const service = "services: {db: {image: db, volumes: ['own:/a', 'old:/b']}}\n"
+	p := load(t, files{"compose.yaml": service + "volumes: {own: {x-ciao: {storage: ceph}}, old: {external: true, x-ciao: {storage: ceph}}}"}.write(t))
+	if v := p.Files.Volumes[0]; v.Storage != "ceph" || v.SizeMiB != CephVolumeMiB || !v.DefaultSize {
+		t.Errorf("got %+v, want a volume in Ceph of the default size", v)
+	}
+	wantLines(t, p.Warnings, "compose.yaml:2: volumes.old.x-ciao.storage: …ciao move --volume old --storage ceph")
+	wantLines(t, refusalOf(t, files{"compose.yaml": service + "volumes: {own: {x-ciao: {storage: nfs}}, old: }"}.write(t)),
+		"compose.yaml:2: volumes.own.x-ciao.storage: …use local or ceph")
+}

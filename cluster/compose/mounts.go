@@ -16,8 +16,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config/machine"
 )
 
-// volumeMiB is what a volume counts against quotas. It does not limit a volume of files.
-const volumeMiB = 1024
+// The sizes of volumes for which the files give none.
+const (
+	VolumeMiB     = 1024      // of a local one; it counts against quotas, but is not a limit
+	CephVolumeMiB = 100 << 10 // a hard limit, of which only the written part takes space
+)
 
 // Notes about mounted paths.
 const (
@@ -116,10 +119,10 @@ func (s *service) volume(m *mount) {
 		t.undefined(m.key, "volumes", m.Source, sorted(t.Volumes))
 		return
 	case store.private:
-		s.attach(m, cluster.VolumeSpec{SizeMiB: volumeMiB})
+		s.attach(m, cluster.VolumeSpec{SizeMiB: VolumeMiB})
 		return
 	case store.volume == "":
-		t.declare(config.Volume{Name: store.name, SizeMiB: volumeMiB, DefaultSize: true}, m.key)
+		t.declare(config.Volume{Name: store.name, SizeMiB: VolumeMiB, DefaultSize: true}, m.key)
 		s.attach(m, cluster.VolumeSpec{Volume: store.name, Shared: true})
 		return
 	}
@@ -130,21 +133,33 @@ func (s *service) volume(m *mount) {
 		return
 	}
 	var x struct {
-		SizeMiB *int64 `yaml:"size_mib"`
-		Backup  *bool  `yaml:"backup"`
+		SizeMiB *int64          `yaml:"size_mib"`
+		Backup  *bool           `yaml:"backup"`
+		Storage cluster.Storage `yaml:"storage"`
 	}
 	switch t.decodeExtension(at, v.Extensions, &x); {
 	case bool(v.External):
 		t.needs("volume", store.name, at)
+		if x.Storage != "" {
+			t.warn(at.at("x-ciao", "storage"), "has no effect on an external volume; `ciao move --volume %s --storage %.20s` converts it", store.name, x.Storage)
+		}
 	case cmp.Or(v.Driver, "local") != "local":
 		t.refuse(at.at("driver"), "volume drivers are not available; remove driver and driver_opts to get a plain volume")
 	case len(v.DriverOpts) > 0:
 		t.refuse(at.at("driver_opts"), "nodes do not mount other file systems for a tenant; remove driver_opts to get a plain volume")
 	case x.SizeMiB != nil && (*x.SizeMiB < 1 || *x.SizeMiB > cluster.MaxVolumeMiB):
 		t.refuse(at.at("x-ciao", "size_mib"), "must be from 1 to %d", cluster.MaxVolumeMiB)
+	case x.Storage != "" && x.Storage != cluster.StorageLocal && x.Storage != cluster.StorageCeph:
+		t.refuse(at.at("x-ciao", "storage"), "%.40q is not a storage backend; use local or ceph, or omit it", x.Storage)
 	default:
-		size := *cmp.Or(x.SizeMiB, new(int64(volumeMiB)))
-		t.declare(config.Volume{Name: store.name, SizeMiB: size, DefaultSize: x.SizeMiB == nil, AnyProject: anyProject, Backup: x.Backup}, at)
+		size := int64(VolumeMiB)
+		if x.Storage == cluster.StorageCeph {
+			size = CephVolumeMiB
+		}
+		t.declare(config.Volume{
+			Name: store.name, SizeMiB: *cmp.Or(x.SizeMiB, &size), DefaultSize: x.SizeMiB == nil,
+			Storage: x.Storage, AnyProject: anyProject, Backup: x.Backup,
+		}, at)
 	}
 }
 
@@ -225,7 +240,7 @@ func (t *translator) storedMode(path string) uint32 {
 func (s *service) folder(m *mount) {
 	t, store := s.t, m.store
 	kind, name := t.inspect(store.path).kind, t.hostName(store.path)
-	volume := config.Volume{Name: store.name, SizeMiB: volumeMiB, DefaultSize: true}
+	volume := config.Volume{Name: store.name, SizeMiB: VolumeMiB, DefaultSize: true}
 	if m.nested {
 		t.note(m.key, name, nestedVolume)
 	}

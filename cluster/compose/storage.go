@@ -139,6 +139,9 @@ func (t *translator) mountsOf(name string) []*mount {
 		}
 		if device := boundDevice(t.Volumes[v.Source]); v.Type == types.VolumeTypeVolume && device != "" {
 			m.Type, m.Source, m.subpath = types.VolumeTypeBind, filepath.Join(absolute(t.WorkingDir, device), m.subpath), ""
+			if t.Volumes[v.Source].Extensions["x-ciao"] != nil && t.active[name] && t.use("bound", v.Source) {
+				t.warn(key{"volumes", v.Source, "x-ciao"}, "has no effect, because driver_opts make this volume a mounted folder")
+			}
 			t.anchored[m.Source] = cmp.Or(t.anchored[m.Source], m.Source)
 			t.used[key{"volumes", v.Source}.id()] = t.used[key{"volumes", v.Source}.id()] || t.active[name]
 		}

@@ -32,6 +32,8 @@ type Volume struct {
 	Image   string `yaml:"image"` // uploaded image that it begins as a copy of
 	From    string `yaml:"from"`  // snapshot or backup to create it from
 	Part    string `yaml:"part"`  // of From, if that has several
+	// Storage is where it is created; empty leaves that to the cluster.
+	Storage cluster.Storage `yaml:"storage"`
 	// AnyProject accepts an existing volume that belongs to another project.
 	AnyProject bool `yaml:"any_project"`
 	// Backup, if false, excludes the volume from backups.

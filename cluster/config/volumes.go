@@ -35,6 +35,9 @@ func (r *reading) volume(v Volume, in part) {
 	case v.SizeMiB < 0 || v.SizeMiB > cluster.MaxVolumeMiB:
 		r.add(in, "size_mib", fmt.Sprintf("must be from 1 to %d", cluster.MaxVolumeMiB))
 	}
+	if v.Storage != "" && v.Storage != cluster.StorageLocal && v.Storage != cluster.StorageCeph {
+		r.add(in, "storage", fmt.Sprintf("%.40q is not a storage backend; use local or ceph, or omit it", v.Storage))
+	}
 	if v.Image != "" && !cluster.ValidImageName(v.Image) {
 		r.add(in, "image", fmt.Sprintf("%.70q is not the name of an uploaded image; `ciao list images` shows them", v.Image))
 	}

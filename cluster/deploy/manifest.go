@@ -29,14 +29,15 @@ func Document(manifest config.Manifest) any {
 		Routes []cluster.Route `json:"routes,omitempty"`
 	}
 	type volume struct {
-		Name        string `json:"name"`
-		SizeMiB     int64  `json:"size_mib,omitempty"`
-		Image       string `json:"image,omitempty"`
-		From        string `json:"from,omitempty"`
-		Part        string `json:"part,omitempty"`
-		AnyProject  bool   `json:"any_project,omitempty"`
-		Backup      *bool  `json:"backup,omitempty"`
-		DefaultSize bool   `json:"-"`
+		Name        string          `json:"name"`
+		SizeMiB     int64           `json:"size_mib,omitempty"`
+		Image       string          `json:"image,omitempty"`
+		From        string          `json:"from,omitempty"`
+		Part        string          `json:"part,omitempty"`
+		Storage     cluster.Storage `json:"storage,omitempty"`
+		AnyProject  bool            `json:"any_project,omitempty"`
+		Backup      *bool           `json:"backup,omitempty"`
+		DefaultSize bool            `json:"-"`
 	}
 	type securityGroup struct {
 		Name     string        `json:"name"`

@@ -24,6 +24,8 @@ type deployment struct {
 
 	volumes       []volumeStep // one for each of the manifest
 	volumeEntries []int        // index in the manifest of each of request.Volumes
+
+	storageWarnings []string
 }
 
 // recipe is a private workload of the manifest that a service or job runs. Each PUT carries it, so
@@ -166,6 +168,7 @@ func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests [
 			}
 		}
 	}
+	d.steps.Warnings = append(d.steps.Warnings, d.storageWarnings...)
 	p.relay(d.steps)
 	p.warnOfSecurityGroups()
 	if len(problems) == 0 {

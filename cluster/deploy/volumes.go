@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/volumename"
 )
 
 // volumeStep is what happens to an entry of the manifest's volumes.
@@ -24,7 +26,10 @@ const volumeDeletion = time.Minute
 
 // planVolumes adds the missing volumes to the request, and refuses those of other projects.
 func (d *deployment) planVolumes(ctx context.Context, c *client.Client, files *config.Files) error {
-	if len(files.Volumes) == 0 {
+	choosesStorage := func(w config.Workload) bool {
+		return slices.ContainsFunc(w.Spec.Volumes, func(v cluster.VolumeSpec) bool { return v.Storage != "" })
+	}
+	if len(files.Volumes) == 0 && !slices.ContainsFunc(files.Workloads, choosesStorage) {
 		return nil
 	}
 	all, err := c.Volumes(ctx)
@@ -34,6 +39,9 @@ func (d *deployment) planVolumes(ctx context.Context, c *client.Client, files *c
 	existing := map[string]api.Volume{}
 	for _, v := range all {
 		existing[v.Name] = v
+		if wanted := wantedStorage(files, v.Name); wanted != "" && wanted != v.Storage && v.State != cluster.VolumeDeleting {
+			d.storageWarnings = append(d.storageWarnings, otherStorage(v, wanted))
+		}
 	}
 	var problems config.Errors
 	for n, wanted := range files.Volumes {
@@ -58,6 +66,39 @@ func (d *deployment) planVolumes(ctx context.Context, c *client.Client, files *c
 	return Unchanged(problems)
 }
 
+// wantedStorage returns the storage that the files ask for a volume, either by its name or as the
+// own volume of a service's instance.
+func wantedStorage(files *config.Files, name string) cluster.Storage {
+	if at := slices.IndexFunc(files.Volumes, func(v config.Volume) bool { return v.Name == name }); at >= 0 {
+		return files.Volumes[at].Storage
+	}
+	for _, w := range files.Workloads {
+		for _, entry := range w.Spec.Volumes {
+			owns := func(s config.Service) bool {
+				return s.Workload == w.Name && volumename.BelongsTo(name, s.Name, entry.Target)
+			}
+			if entry.Storage != "" && !entry.Ephemeral && slices.ContainsFunc(files.Services, owns) {
+				return entry.Storage
+			}
+		}
+	}
+	return ""
+}
+
+// otherStorage is the warning about a volume that is not where the files want it. It is not a
+// refusal, so that a project can be rolled back to files from before a conversion.
+func otherStorage(v api.Volume, wanted cluster.Storage) string {
+	const onlyNew = "because `storage` applies only to new volumes"
+	switch {
+	case v.Storage == "":
+		return fmt.Sprintf("volume %s gets the cluster's default storage, %s; if that is not %s, run `ciao move --volume %[1]s --storage %[3]s` once it is in use",
+			v.Name, onlyNew, wanted)
+	case v.Content == cluster.ContentDisk:
+		return fmt.Sprintf("volume %s keeps storage %s, %s; the disk of a VM cannot be converted", v.Name, v.Storage, onlyNew)
+	}
+	return fmt.Sprintf("volume %s keeps storage %s, %s; to convert it with its data, run `ciao move --volume %[1]s --storage %[4]s`", v.Name, v.Storage, onlyNew, wanted)
+}
+
 func volumeRequest(files *config.Files, n int) api.CreateVolume {
 	v := files.Volumes[n]
 	return api.CreateVolume{
@@ -66,6 +107,7 @@ func volumeRequest(files *config.Files, n int) api.CreateVolume {
 		Image:    v.Image,
 		From:     v.From,
 		Part:     v.Part,
+		Storage:  v.Storage,
 		Project:  files.Name,
 		NoBackup: v.Backup != nil && !*v.Backup,
 	}

@@ -142,7 +142,7 @@ func (r *request) containerWorkload() (w api.CreateWorkload, instances api.Creat
 		if err != nil {
 			return w, instances, err
 		}
-		w.Volumes = []api.VolumeSpec{{SizeMiB: size, Target: target}}
+		w.Volumes = []api.VolumeSpec{{SizeMiB: size, Target: target, Storage: cluster.Storage(r.text("data-storage"))}}
 	}
 	if instances, err = r.instanceRequest(""); err != nil || !r.asService() {
 		return w, instances, err

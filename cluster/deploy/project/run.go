@@ -118,7 +118,10 @@ func (u *upRun) checkTask(ctx context.Context) error {
 // awaitsCopy reports whether a task's own service has VOLUME data that the next up would copy to
 // the unused volume of an entry. Once that update is pending, the controller reserves the volume.
 func (p *Project) awaitsCopy(service string, entry cluster.VolumeSpec) bool {
-	used := func(v api.Volume) bool { return (v.Name == entry.Volume || v.ID == entry.Volume) && v.Node != "" }
+	used := func(v api.Volume) bool {
+		placed := v.Node != "" || v.Storage == cluster.StorageCeph && (v.Instance != "" || v.LastTarget != "")
+		return (v.Name == entry.Volume || v.ID == entry.Volume) && placed
+	}
 	holds := func(s api.Service) bool { return s.Name == service && p.holdsData(s) }
 	return entry.Volume != "" && !slices.ContainsFunc(p.Volumes, used) && slices.ContainsFunc(p.Services, holds)
 }

@@ -155,6 +155,9 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	defer supplies.Close()
 	u.assumed = supplies.Assumed
 	u.applyPullPolicy(supplies)
+	if err := u.sizeVolumes(ctx); err != nil {
+		return none, err
+	}
 	if err := u.checkTask(ctx); err != nil {
 		return none, err
 	}
