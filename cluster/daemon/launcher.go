@@ -193,7 +193,8 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	return together(ctx, parts...)
 }
 
-// ceph is where the cluster file has disks kept; nil is nowhere but on nodes.
+// ceph returns nil if the node does not use Ceph. Call it while the local volumes are open, whose
+// lock keeps a second launcher away from the node's mounts.
 func (n node) ceph() (storage.Driver, error) {
 	settings := n.Config.Storage.Ceph
 	if settings.Pool == "" || !slices.Contains(n.Config.Launcher.Roles, string(cluster.Compute)) {
@@ -203,7 +204,8 @@ func (n node) ceph() (storage.Driver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage.ceph of the cluster file: %w", err)
 	}
-	return opened, nil
+	// Nodes that share a machine must be able to fail separately, which the kernel's clients cannot.
+	return opened, opened.AdoptMounts(network.NodeNamespace(n.Config.Name, n.id), !n.Config.Network.Isolated)
 }
 
 func (n node) network() (*kernel.Node, error) {

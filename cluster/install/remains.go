@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
+	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 )
 
 // Remains are what a launcher has made on a machine. They are found by their marks, also after a
@@ -144,11 +145,29 @@ func (r Remains) Secrets() error {
 	return launcher.NewSecretStore(network.NodeNamespace(r.Cluster, r.Node)).Remove()
 }
 
+// FlushVolumes flushes the node's file systems in Ceph, and aborts those that hang. Call it before
+// their instances are removed.
+func (r Remains) FlushVolumes(ctx context.Context) error {
+	return ceph.FlushMounts(ctx, network.NodeNamespace(r.Cluster, r.Node))
+}
+
+// Volumes unmounts the node's file systems in Ceph, after their instances have ended.
+func (r Remains) Volumes(ctx context.Context) error {
+	return ceph.RemoveMounts(ctx, network.NodeNamespace(r.Cluster, r.Node))
+}
+
+// SignalMappers sends a signal to the processes that connect those file systems to Ceph.
+func (r Remains) SignalMappers(signal syscall.Signal) error {
+	return ceph.SignalMappers(network.NodeNamespace(r.Cluster, r.Node), signal)
+}
+
 // Remove removes everything but the launcher's directory.
 func (r Remains) Remove(ctx context.Context) error {
 	return errors.Join(
+		r.FlushVolumes(ctx),
 		r.Containers(ctx, nil),
 		r.Instances(ctx),
+		r.Volumes(ctx),
 		r.Networks(ctx),
 	)
 }

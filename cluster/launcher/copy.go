@@ -38,11 +38,11 @@ func (l *Launcher) copyFiles(ctx context.Context, d driver.Driver, id string, re
 		Skipped:    func(name string) { fmt.Fprintf(ends.Errors, "warning: skipped the special file %q\n", name) },
 	}
 	if !request.In {
-		return copier.CopyOut(ctx, id, c, ends.Output)
+		return l.withVolumes(ctx, id, func() error { return copier.CopyOut(ctx, id, c, ends.Output) })
 	}
 	input := withIdleTimeout(ends.Input)
 	defer input.Close()
-	if err := copier.CopyIn(ctx, id, c, input); err != nil {
+	if err := l.withVolumes(ctx, id, func() error { return copier.CopyIn(ctx, id, c, input) }); err != nil {
 		return err
 	}
 	_, _ = io.CopyN(io.Discard, input, maxPadding) // or its writer would get SIGPIPE

@@ -12,6 +12,7 @@ import (
 type observed struct {
 	disk    payload.Fault
 	tunnels []network.TunnelFault
+	cutOff  bool // instances wait for Ceph, which the node cannot reach
 }
 
 // watchFaults starts the watchers of the disk and the tunnels. Engines have their own.
@@ -43,6 +44,9 @@ func (l *Launcher) faults() (all []payload.Fault) {
 		if e := l.engines[d.Kind()]; e.down {
 			all = append(all, payload.Fault{Cause: cluster.CauseEngine, Kind: d.Kind(), Reason: e.problem})
 		}
+	}
+	if l.observed.cutOff {
+		all = append(all, payload.Fault{Cause: cluster.CauseStorage, Reason: "volumes hang, because the node cannot reach Ceph"})
 	}
 	for _, f := range l.observed.tunnels {
 		all = append(all, payload.Fault{Cause: f.Cause, Peer: f.Peer, MTU: f.MTU, Reason: f.Reason})

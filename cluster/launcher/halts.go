@@ -1,8 +1,8 @@
 package launcher
 
 // halt is the progress of a stop that no command has asked for: a move stops its instances on the
-// source. If they stay there, they start again in the same generation, and that counts neither as
-// an exit nor as a restart.
+// source, and a broken mount stops its users. If they stay on the node, they start again in the
+// same generation, and that does not count as an exit.
 type halt uint8
 
 const (

@@ -33,6 +33,9 @@ func (l *Launcher) sendInventory(ctx context.Context, to ssntp.ID) error {
 		body.Instances = partOf(reports, part, inventoryPart)
 		body.Volumes = partOf(volumes, part, inventoryVolumes)
 		body.Tokens = l.config.tokensOf(body.Volumes)
+		if part == 0 {
+			body.Tokens = l.withMountTokens(body.Tokens)
+		}
 		body.Waiting = partOf(waiting, part, inventoryVolumes)
 		body.Evicted = partOf(evicted, part, inventoryVolumes)
 		body.HasSnapshots = part == 0 && l.config.hasSnapshots()

@@ -134,6 +134,8 @@ func (l *Launcher) work(ctx context.Context) {
 	l.watchFaults(ctx)
 	l.group.Go(func() { l.fabric.keep(ctx) })
 	l.group.Go(func() { l.watchReach(ctx) })
+	l.releaseAbandoned(ctx)
+	l.group.Go(func() { l.watchMounts(ctx) })
 	l.group.Go(func() { l.deliver(ctx) })
 	l.group.Go(func() { l.sample(ctx) })
 	if l.config.Mover != nil {

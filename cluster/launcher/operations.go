@@ -47,11 +47,13 @@ type job struct {
 	record    record
 	driver    driver.Driver
 	order     payload.VolumeOrder // change
+	prepared  bool                // look: the carrier is about to start
 }
 
 // begin runs an operation in its own goroutine, which sends the outcome to results.
 func (o *owner) begin(ctx context.Context, op operation) {
 	j := job{operation: op, owner: o, launcher: o.launcher, record: o.record, driver: o.launcher.drivers[o.record.Kind]}
+	j.prepared = o.machine.prepared == created && o.machine.failure == ""
 	if op == change {
 		j.order = o.pick()
 	}
@@ -102,6 +104,9 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 	switch j.operation {
 	case look:
 		status, err = j.driver.Status(ctx, j.record.ID)
+		if err == nil && status.Condition != driver.Running && !j.prepared {
+			err = j.launcher.releaseVolumes(ctx, j.record.ID)
+		}
 	case connect:
 		return status, j.connect(ctx)
 	case create:
@@ -113,7 +118,9 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 	case start:
 		err = j.start(ctx)
 	case stop:
-		status, err = j.stop(ctx)
+		if status, err = j.stop(ctx); err == nil {
+			err = j.launcher.releaseVolumes(ctx, j.record.ID)
+		}
 	case change:
 		err = j.change(ctx)
 	case remove:
@@ -126,13 +133,16 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 		if err == nil {
 			err = j.discardCarrier(ctx)
 		}
+		if err == nil {
+			err = j.launcher.releaseVolumes(ctx, j.record.ID)
+		}
 		if err == nil && !j.record.Disposal.Moved {
 			err = j.dropVolumes(ctx)
 		}
 	case disconnect:
 		return status, j.launcher.fabric.disconnect(ctx, j.record.ID)
 	}
-	if errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, errNoSecrets) {
+	if errors.Is(err, cluster.ErrUnavailable) && classify(j.operation, err) != blocked {
 		j.launcher.engines[j.record.Kind].recheck()
 	}
 	return status, err
@@ -290,7 +300,7 @@ func (o *owner) forget() outcome {
 // classify says what can help against an error.
 func classify(op operation, err error) failure {
 	switch {
-	case errors.Is(err, errNoSecrets):
+	case errors.Is(err, errNoSecrets), cluster.CauseOf(err) == cluster.CauseStorage:
 		return blocked
 	case errors.Is(err, cluster.ErrUnavailable), errors.Is(err, cluster.ErrTimeout), errors.Is(err, context.DeadlineExceeded):
 		return unavailable

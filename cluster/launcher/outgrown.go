@@ -83,6 +83,11 @@ func (l *Launcher) addSpace(sample *cluster.NodeStatistics) {
 			sample.Instances[k].DiskMiB = use.UsedMiB
 		}
 	}
+	for _, m := range l.mounts() {
+		if len(sample.Space.Volumes) < space.MaxReported {
+			sample.Space.Volumes[m.ID] = cluster.DataUse{UsedMiB: m.UsedMiB}
+		}
+	}
 	for _, r := range (spaceHost{l}).residents() {
 		for _, v := range r.volumes {
 			use, measured := sample.Space.Volumes[v.ID]

@@ -42,6 +42,8 @@ type owner struct {
 	since time.Time // the instance became active; zero while it is not
 	used  []string  // volumes that it may have written to; set by forget
 
+	volumeProblem string // see describeMount
+
 	atPidsLimit atomic.Bool // by the last sample
 	check       *check      // of the present run; nil without one
 	// the image's check, from the start operation to the check of that run
@@ -268,8 +270,12 @@ func (o *owner) keep() {
 
 // unplugged reports whether the instance must have no port. The network namespace of a stopped
 // process would still answer for its address, which a restored store may give to another instance.
-// The port of an instance that has moved would attract its neighbours' frames.
+// The port of an instance that has moved would attract its neighbours' frames. So would that of
+// one that has failed over, and cannot be killed while its volume hangs.
 func (o *owner) unplugged() bool {
+	if o.machine.want == cluster.WantDeleted && len(o.record.Fill) == 0 && slices.ContainsFunc(o.record.Volumes, isMounted) {
+		return true
+	}
 	return o.machine.incoming || o.record.Disposal.Moved || o.machine.finished() || o.record.Kind == cluster.KindProcess && o.machine.state() == cluster.Stopped
 }
 
@@ -296,6 +302,9 @@ func (o *owner) report() payload.InstanceReport {
 	report := payload.InstanceReport{
 		Instance: o.id, Generation: m.generation, Tenant: o.record.Tenant, Kind: o.record.Kind,
 		State: m.state(), Reason: bounded(cmp.Or(m.reason(), o.pidsProblem(), o.guestProblem())), Cause: m.why(), Restarts: m.restarts.count,
+	}
+	if o.volumeProblem != "" && slices.Contains([]cluster.State{cluster.Starting, cluster.Active, cluster.Stopping, cluster.Deleting}, report.State) {
+		report.Reason, report.Cause = bounded(o.volumeProblem), cluster.CauseStorage
 	}
 	if report.Kind == cluster.KindContainer && report.State != cluster.Gone {
 		report.ImageVolumes = m.imageVolumes

@@ -87,7 +87,9 @@ func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driv
 		if !there {
 			status = driver.Status{ID: r.ID, Condition: driver.Absent}
 		}
-		o.machine.observe(status)
+		if status.Condition == driver.Running || len(l.mountsOf(r.ID)) == 0 { // otherwise a look must flush them first
+			o.machine.observe(status)
+		}
 	}
 	if port, wanted := r.port(); wanted && !o.unplugged() {
 		l.fabric.adopt(port)

@@ -2,6 +2,7 @@ package launcher
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -49,6 +50,14 @@ func (l *Launcher) watchReach(ctx context.Context) {
 		case <-time.After(l.config.scaled(pause)):
 		}
 	}
+}
+
+// probeStorage checks that the node reaches Ceph now.
+func (l *Launcher) probeStorage(ctx context.Context) error {
+	if prober, able := l.config.Ceph.(storage.Prober); l.config.Ceph == nil || able && !l.noteReach(ctx, prober) {
+		return fmt.Errorf("%w: the node cannot reach Ceph", cluster.ErrUnavailable)
+	}
+	return nil
 }
 
 // noteReach probes once.

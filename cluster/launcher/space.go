@@ -92,9 +92,9 @@ func (h spaceHost) Data(ctx context.Context, thorough bool) (all []*space.Data) 
 		}
 		f := footprints[r.Instance]
 		for path, bytes := range f.Deleted {
-			if data := volumes[r.volumeAt(path)]; data != nil {
-				data.Parts[0].Hidden += bytes
-			} else {
+			if id := r.volumeAt(path); volumes[id] != nil {
+				volumes[id].Parts[0].Hidden += bytes
+			} else if id == "" { // any other volume is in Ceph
 				f.LayerBytes += bytes
 			}
 		}

@@ -65,10 +65,12 @@ func (l *Launcher) serveTask(ctx context.Context, ends stream.Ends) error {
 // features returns the features for which the node has the necessary components and programs.
 func (c Config) features() []cluster.Feature {
 	backups, ok := c.Worker.(interface{ CanBackUp() bool })
+	mounter, mounts := c.Ceph.(interface{ CanMount() bool })
 	lacks := map[cluster.Feature]bool{
 		cluster.FeatureUndelete:  c.Worker == nil || c.Trash == nil,
 		cluster.FeatureSnapshots: c.Worker == nil,
 		cluster.FeatureBackups:   c.Worker == nil || ok && !backups.CanBackUp(),
+		cluster.FeatureCephFiles: mounts && !mounter.CanMount(),
 		cluster.FeatureMoves:     c.Mover == nil,
 		cluster.FeatureMesh:      c.Mesh == nil,
 		cluster.FeatureIngress:   c.Ingress == nil,
@@ -88,6 +90,8 @@ func (h host) run(ctx context.Context, request task.Request, report task.Report)
 		return h.resize(ctx, *request.Resize)
 	case request.Grow != nil:
 		return task.Result{}, h.grow(ctx, *request.Grow)
+	case request.ProbeStorage:
+		return task.Result{}, h.launcher.probeStorage(ctx)
 	case request.Move != nil && h.launcher.config.Mover != nil:
 		return h.launcher.config.Mover.Step(ctx, *request.Move, report)
 	case h.launcher.config.Worker == nil:

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -103,6 +102,9 @@ func (l *Launcher) makeVolume(ctx context.Context, v payload.Volume, progress fu
 	defer unlock()
 	found, err := keeper.Find(ctx, v.ID)
 	switch {
+	case errors.Is(err, cluster.ErrNotFound) && v.Made && v.Storage == cluster.StorageCeph:
+		return driver.Volume{}, fmt.Errorf("volume %s: %w: the node finds no image of it in Ceph; ask an operator to check storage.ceph in the node's cluster file, "+
+			"and if the image was deleted, roll the volume back to a backup", v.Name, cluster.ErrInvalid)
 	case errors.Is(err, cluster.ErrNotFound) && v.Made:
 		return driver.Volume{}, fmt.Errorf("volume %s: %w: the data written to it is gone; delete the volume", v.Name, cluster.ErrInvalid)
 	case errors.Is(err, cluster.ErrNotFound):
@@ -114,8 +116,8 @@ func (l *Launcher) makeVolume(ctx context.Context, v payload.Volume, progress fu
 	if err == nil {
 		err = found.Check()
 	}
-	if err == nil && found.Directory != "" {
-		err = prefill.Finish(ctx, found.Directory)
+	if err == nil && v.Storage == cluster.StorageCeph && found.Content() != v.Content {
+		err = fmt.Errorf("%w: its image in Ceph is a %s, not a %s", cluster.ErrInvalid, found.Content(), v.Content)
 	}
 	return driver.Volume{
 		ID: v.ID, Name: v.Name, Place: found, Target: v.Target, ReadOnly: v.ReadOnly, Shared: v.Shared, Subpath: v.Subpath, NoCopy: v.NoCopy,
@@ -152,7 +154,7 @@ func (j *job) volumes(ctx context.Context, progress func(step, message string)) 
 		if !storer.Stores(v.Content) {
 			return nil, fmt.Errorf("volume %s: %w: a %s cannot be used by instances of kind %s", v.Name, cluster.ErrInvalid, v.Content, j.record.Kind)
 		}
-		one, err := j.launcher.makeVolume(ctx, v, func(message string) { progress("pull", message) })
+		one, err := j.prepareVolume(ctx, v, progress)
 		if err != nil {
 			return nil, err
 		}
@@ -255,7 +257,7 @@ func (j *job) fence(ctx context.Context, v payload.Volume, has func() (bool, err
 	return cluster.Wrap(err, "volume %s", v.Name)
 }
 
-// takeVolumes fences the volumes of an instance before it starts. If that fails, the instance must
+// takeVolumes fences the disks of an instance before it starts. If that fails, the instance must
 // not start, because an earlier copy may still run.
 func (j *job) takeVolumes(ctx context.Context) error {
 	status := sync.OnceValues(func() (driver.Status, error) { return j.driver.Status(ctx, j.record.ID) })
@@ -264,6 +266,9 @@ func (j *job) takeVolumes(ctx context.Context) error {
 		return now.Condition == driver.Running, err
 	}
 	for _, v := range j.record.Volumes {
+		if isMounted(v) { // mounting has fenced it
+			continue
+		}
 		taken, err := j.takeOverFromSource(ctx, v, status)
 		if err == nil && !taken {
 			err = j.fence(ctx, v, runs)

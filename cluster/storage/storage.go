@@ -6,6 +6,7 @@ package storage
 
 import (
 	"context"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -14,7 +15,7 @@ import (
 type Volume struct {
 	ID      string
 	Content cluster.VolumeContent
-	SizeMiB int64 // of a disk; the size of files is not limited
+	SizeMiB int64 // a hard limit, except for the files of a local volume
 }
 
 // Origin is the initial content of a new volume. At most one field is set; none means an empty
@@ -73,8 +74,9 @@ type Fencer interface {
 
 // Grower is a driver that can enlarge its volumes.
 type Grower interface {
-	// Grow enlarges a disk that no instance has open to at least the given size. It does nothing to
-	// a directory volume, and returns cluster.ErrNotFound if the volume does not exist.
+	// Grow enlarges a disk that no instance has open to at least the given size, or a file system
+	// that no other node has mounted. It does nothing to a local directory, and returns
+	// cluster.ErrNotFound if the volume does not exist.
 	Grow(ctx context.Context, id string, mib int64) error
 }
 
@@ -90,4 +92,38 @@ type Successor interface {
 	// Succeed takes the place of Fence after such a migration. It cuts off those holders, and no
 	// other client. Confirm follows it.
 	Succeed(ctx context.Context, id string, token uint64, holders []string) error
+}
+
+// Mounter is a Fencer whose file systems are mounted on one node at a time. The directory of such a
+// volume exists only while it is mounted. Mounts and their users outlive the process, and every
+// method returns when its context ends, even if the file system hangs.
+type Mounter interface {
+	// Mount fences and mounts a volume for a user, which is the id of an instance or a task. Users
+	// with the same token share the mount. With a smaller token the error is cluster.ErrConflict;
+	// with a larger one it is cluster.ErrUnavailable until the present users have left.
+	Mount(ctx context.Context, id string, token uint64, user string) (Place, error)
+
+	// Unmount flushes a volume, and unmounts it if no other user remains. It does nothing unless
+	// the user has the volume.
+	Unmount(ctx context.Context, id, user string) error
+
+	// Mounts lists the mounted volumes without blocking.
+	Mounts() []Mount
+
+	// CheckMounts begins a test write on each mounted volume. Mounts later shows the results.
+	CheckMounts()
+
+	// Writable returns cluster.ErrNoCapacity if the storage blocks writes because it is full.
+	Writable(ctx context.Context) error
+}
+
+// Mount is the condition of a mounted volume.
+type Mount struct {
+	ID      string
+	Token   uint64
+	Users   []string
+	UsedMiB int64
+	Full    bool          // it has no free blocks, or no free inodes
+	Stalled time.Duration // how long the present test write or flush has taken
+	Broken  bool          // it has had I/O errors, and works again only after it is unmounted
 }

@@ -96,16 +96,11 @@ func (u *upload) saveParts(ctx context.Context, copies []copied, live bool) erro
 			u.report(cluster.CopyProgress{Step: "uploading " + what, Done: done + bytes, Total: done + total + rest})
 		}
 		progress(0, c.Bytes)
-		saved, err := u.savePart(ctx, c, live, progress)
+		saved, err := u.savePart(ctx, &c, live, progress)
 		if err != nil {
 			return fmt.Errorf("back up %s: %w", what, err)
 		}
 		c.ID, c.Bytes = saved.ID, saved.Bytes
-		// If the capture did not measure UniqueBytes, use restic's total, unless hard links have
-		// inflated it.
-		if c.Content == cluster.ContentFiles && c.UniqueBytes == 0 && !hasHardLinks(c.place.Directory) {
-			c.UniqueBytes = saved.Bytes
-		}
 		u.parts, u.stored, done = append(u.parts, c.Part), u.stored+saved.Stored, done+saved.Bytes
 		for _, warning := range saved.Warnings {
 			u.warnings = append(u.warnings, what+": "+warning)
@@ -114,7 +109,7 @@ func (u *upload) saveParts(ctx context.Context, copies []copied, live bool) erro
 	return nil
 }
 
-func (u *upload) savePart(ctx context.Context, c copied, live bool, progress restic.Progress) (restic.Saved, error) {
+func (u *upload) savePart(ctx context.Context, c *copied, live bool, progress restic.Progress) (saved restic.Saved, err error) {
 	tags, folder := u.tags(string(c.Role)), ""
 	if instance := u.request.Manifest.Subject.Instance; instance != nil {
 		name := cmp.Or(instance.Name, instance.ID)
@@ -129,7 +124,21 @@ func (u *upload) savePart(ctx context.Context, c copied, live bool, progress res
 		return u.to.BackupStream(ctx, diskName, c.Bytes, tags, export, progress)
 	}
 	recorded := local.PlaceIn(cmp.Or(folder, "/instances"), cluster.ContentFiles).Directory
-	return u.to.BackupDirectory(ctx, restic.Directory{Source: c.place.Directory, Path: recorded, Live: live}, tags, progress)
+	save := func(directory string) (err error) {
+		saved, err = u.to.BackupDirectory(ctx, restic.Directory{Source: directory, Path: recorded, Live: live}, tags, progress)
+		// If the capture did not measure UniqueBytes, use restic's total, unless hard links have
+		// inflated it.
+		if err == nil && c.UniqueBytes == 0 && !hasHardLinks(directory) {
+			c.UniqueBytes = saved.Bytes
+		}
+		return err
+	}
+	if isInCeph(c.Part) {
+		err = u.readClone(ctx, c.place.RBD.Image, save)
+	} else {
+		err = save(c.place.Directory)
+	}
+	return saved, err
 }
 
 func (u *upload) saveManifest(ctx context.Context, result task.Result) (restic.Saved, error) {

@@ -66,6 +66,9 @@ func (j job) captureWith(ctx context.Context, what task.Capture, to destination,
 	if err != nil {
 		return nil, task.Result{}, noRoom(err)
 	}
+	for _, one := range copies {
+		c.result.Parts = append(c.result.Parts, one.Part)
+	}
 	return copies, c.result, nil
 }
 
@@ -81,6 +84,9 @@ type fileCapture struct {
 	sources []copied                  // the originals, as of the last hold
 	copies  map[string]*directoryCopy // by partName
 
+	inCeph  []cluster.Part              // the volumes that are cloned instead
+	instant func(context.Context) error // see withClones
+
 	progress cluster.CopyProgress
 	result   task.Result
 }
@@ -94,11 +100,7 @@ type directoryCopy struct {
 }
 
 func (c *fileCapture) hold(ctx context.Context) (err error) {
-	var volumes []string
-	for _, part := range c.what.Volumes {
-		volumes = append(volumes, part.Volume)
-	}
-	c.held, c.unhold, err = c.host.Hold(ctx, c.what.Instance, volumes)
+	c.held, c.unhold, err = c.host.Hold(ctx, c.what.Instance, volumesOf(c.what.Volumes))
 	return err
 }
 
@@ -112,43 +114,54 @@ func (c *fileCapture) release() {
 // run is called with the instances held. It releases them during the early passes, so that those
 // block no start or stop.
 func (c *fileCapture) run(ctx context.Context) ([]copied, error) {
-	if err := c.findSources(ctx); err != nil || len(c.sources) == 0 {
+	if err := c.findSources(ctx); err != nil || len(c.sources)+len(c.inCeph) == 0 {
 		c.result.Taken = time.Now()
 		return nil, err
 	}
-	if c.to.live != nil && len(c.held) > 0 && !slices.ContainsFunc(c.held, c.pauses) {
+	if c.to.live != nil && len(c.inCeph) == 0 && len(c.held) > 0 && !slices.ContainsFunc(c.held, c.pauses) {
 		return nil, c.betweenHooks(ctx, func(bool) error { return c.readLive(ctx) })
 	}
 	c.release()
 	if err := c.earlyPasses(ctx); err != nil {
 		return nil, err
 	}
+	clones, err := c.withClones(ctx, func() error { return c.finish(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	copies, err := c.flush()
+	return append(clones, copies...), err
+}
+
+// finish holds the instances again, and completes the copies between their hooks.
+func (c *fileCapture) finish(ctx context.Context) error {
 	if err := c.hold(ctx); err != nil {
-		return nil, err
+		return err
 	}
+	defer c.release()
 	if err := c.findSources(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	err := c.betweenHooks(ctx, func(prepared bool) error {
+	return c.betweenHooks(ctx, func(prepared bool) error {
 		if prepared { // the hooks may have written a large dump
-			if err := c.earlyPasses(ctx); err != nil {
+			if err := cmp.Or(c.earlyPasses(ctx), c.flushMounts(ctx)); err != nil {
 				return err
 			}
 		}
 		return c.lastPass(ctx)
 	})
-	if c.release(); err != nil {
-		return nil, err
-	}
-	return c.flush()
 }
 
 func (c *fileCapture) pauses(h driver.Held) bool { return c.what.Options[h.ID].Pauses() }
 
 // findSources lists the directories. The instances are held.
 func (c *fileCapture) findSources(ctx context.Context) error {
-	c.sources = nil
+	c.sources, c.inCeph = nil, nil
 	for _, part := range c.what.Volumes {
+		if isInCeph(part) {
+			c.inCeph = append(c.inCeph, part)
+			continue
+		}
 		place, err := c.Volumes.Find(ctx, part.Volume)
 		if err == nil {
 			err = prefill.Finish(ctx, place.Directory)
@@ -270,6 +283,9 @@ func (c *fileCapture) lastPass(ctx context.Context) error {
 	var err error
 	c.result.Pause, err = c.whilePaused(ctx, writers, func(ctx context.Context) error {
 		c.result.Taken = time.Now()
+		if err := c.instant(ctx); err != nil {
+			return err
+		}
 		_, err := c.pass(ctx, mode, "copying the last changes")
 		return err
 	})
@@ -319,7 +335,7 @@ func (c *fileCapture) whilePaused(ctx context.Context, writers []driver.Held, do
 	return time.Since(begun), err
 }
 
-// flush writes the copies to disk, and adds their parts to the result.
+// flush writes the copies to disk.
 func (c *fileCapture) flush() (copies []copied, err error) {
 	c.step("writing the copy to disk")
 	for _, source := range c.sources {
@@ -337,7 +353,7 @@ func (c *fileCapture) flush() (copies []copied, err error) {
 		if one.last.Skipped > 0 {
 			c.warn("%s: sockets and devices are not copied, such as %.100q (%d in all)", describePart(source.Part), one.last.Example, one.last.Skipped)
 		}
-		copies, c.result.Parts = append(copies, source), append(c.result.Parts, source.Part)
+		copies = append(copies, source)
 	}
 	return copies, nil
 }

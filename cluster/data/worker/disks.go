@@ -165,7 +165,7 @@ func (j job) ceph() (*ceph.Driver, error) {
 	return nil, fmt.Errorf("%w: this node does not use Ceph; add storage.ceph to its cluster file", cluster.ErrConflict)
 }
 
-// dropClones deletes the images in Ceph that captureDisks, stageCeph and commitCeph made for a
+// dropClones deletes the images in Ceph that capture, stageCeph and commitCeph made for a
 // snapshot, a backup or a restore. It does nothing on a node without Ceph.
 func (j job) dropClones(ctx context.Context, id string) error {
 	if remote, ok := j.Ceph.(*ceph.Driver); ok {
@@ -174,15 +174,15 @@ func (j job) dropClones(ctx context.Context, id string) error {
 	return nil
 }
 
-// stageCeph prepares the next content of part.Volume in Ceph from a file, or from the clone part.ID
-// if from is zero. Call dropClones for the restore afterwards.
-func (j job) stageCeph(ctx context.Context, restore string, part cluster.Part, from storage.File) error {
+// stageCeph prepares the next content of part.Volume in Ceph from a file, a directory or a clone.
+// Call dropClones for the restore afterwards.
+func (j job) stageCeph(ctx context.Context, restore string, part cluster.Part, from storage.Place) error {
 	remote, err := j.ceph()
 	if err != nil {
 		return err
 	}
-	volume := storage.Volume{ID: part.Volume, Content: cluster.ContentDisk, SizeMiB: part.SizeMiB}
-	return remote.Stage(ctx, restore, volume, storage.Place{File: from, RBD: storage.RBD{Image: part.ID}})
+	volume := storage.Volume{ID: part.Volume, Content: part.Content, SizeMiB: part.SizeMiB}
+	return remote.Stage(ctx, restore, volume, from)
 }
 
 // commitCeph replaces or creates part.Volume with the image that stageCeph has prepared.

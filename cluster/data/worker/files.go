@@ -11,12 +11,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/filecopy"
+	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
 
@@ -60,14 +60,32 @@ func (j job) snapshotFiles(ctx context.Context, request task.Files) (task.Result
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return task.Result{}, err
 	}
-	for _, m := range request.Mounts {
-		if !slices.ContainsFunc(kept.Parts, func(p cluster.Part) bool { return p.ID == m.Part }) {
-			return task.Result{}, errSnapshotGone
+	directories := map[string]string{} // by part
+	for _, p := range kept.Parts {
+		if !isInCeph(p) {
+			directories[p.ID] = local.PlaceIn(filepath.Join(directory, p.ID), cluster.ContentFiles).Directory
 		}
 	}
-	return ReadFiles(ctx, request, func(part string) filecopy.Volume {
-		return snapshotPart{filecopy.Directory(local.PlaceIn(filepath.Join(directory, part), cluster.ContentFiles).Directory)}
-	})
+	return j.readParts(ctx, request, directories)
+}
+
+// readParts mounts the parts in Ceph that have no directory yet, and then reads the files.
+func (j job) readParts(ctx context.Context, request task.Files, directories map[string]string) (result task.Result, err error) {
+	for _, m := range request.Mounts {
+		switch {
+		case directories[m.Part] != "":
+			continue
+		case !ceph.IsClone(m.Part):
+			return result, errSnapshotGone
+		}
+		err = j.readClone(ctx, m.Part, func(directory string) (err error) {
+			directories[m.Part] = directory
+			result, err = j.readParts(ctx, request, directories)
+			return err
+		})
+		return result, err
+	}
+	return ReadFiles(ctx, request, func(part string) filecopy.Volume { return snapshotPart{filecopy.Directory(directories[part])} })
 }
 
 var errSnapshotGone = fmt.Errorf("%w: its node no longer has it; if it has just been moved, try again", cluster.ErrConflict)

@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/internal/statefile"
@@ -219,37 +220,38 @@ func (j job) stagePart(ctx context.Context, request task.Restore, staged *staged
 			return fullDisk(err)
 		}
 	}
-	if inCeph && request.Source.Snapshot != "" {
-		return j.stageCeph(ctx, request.ID, part, storage.File{})
+	if inCeph && request.Source.Snapshot != "" && ceph.IsClone(part.ID) {
+		return j.stageCeph(ctx, request.ID, part, storage.Place{RBD: storage.RBD{Image: part.ID}})
 	}
 	if err := os.Mkdir(directory, 0o711); err != nil {
 		return fullDisk(err)
 	}
+	from := directory
 	switch {
 	case request.Source.Snapshot != "":
 		err = j.fetchSnapshot(ctx, request.Source.Snapshot, part, directory)
 	case request.Source.Deletion != "":
-		var from string
-		if from, err = j.fetchDeletion(ctx, request, part, directory); err == nil && from != directory {
-			staged.From, directory = from, from
-		}
+		from, err = j.fetchDeletion(ctx, request, part, directory)
 	case request.Repository != nil:
 		err = j.fetchBackup(ctx, *request.Repository, part, directory)
 	default:
 		err = fmt.Errorf("%w: the restore has no source", cluster.ErrInvalid)
 	}
-	file := local.PlaceIn(directory, part.Content).File
+	place := local.PlaceIn(from, part.Content)
 	switch {
 	case err != nil:
 		return err
 	case inCeph:
-		return errors.Join(j.stageCeph(ctx, request.ID, part, file), os.RemoveAll(directory))
+		return errors.Join(j.stageCeph(ctx, request.ID, part, place), os.RemoveAll(directory))
 	case part.Content == cluster.ContentDisk && part.Role != cluster.PartVariables:
-		if err := disk.Grow(ctx, file.Path, part.SizeMiB<<20); err != nil {
+		if err := disk.Grow(ctx, place.File.Path, part.SizeMiB<<20); err != nil {
 			return err
 		}
 	}
-	staged.Inode, err = inodeOf(directory)
+	if from != directory {
+		staged.From = from
+	}
+	staged.Inode, err = inodeOf(from)
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/restic"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
@@ -79,7 +80,10 @@ func (j job) measureRestore(ctx context.Context, request task.Restore, parts []s
 		var bytes int64
 		var err error
 		switch source := request.Source; {
-		case source.Snapshot != "" && isInCeph(part.Part):
+		case source.Snapshot != "" && ceph.IsClone(part.ID):
+			if !isInCeph(part.Part) {
+				bytes = part.Bytes
+			}
 		case source.Snapshot != "":
 			var directory string
 			directory, _, err = j.findSnapshot(source.Snapshot)

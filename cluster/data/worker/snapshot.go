@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/cluster/storage/usage"
@@ -128,9 +129,11 @@ func (j job) deleteSnapshot(ctx context.Context, request task.DeleteSnapshot) er
 	return j.worker.erase(directory)
 }
 
-// fetchSnapshot copies a local part of a snapshot into an empty directory, in the layout of a
-// volume.
+// fetchSnapshot copies a part of a snapshot into an empty directory, in the layout of a volume.
 func (j job) fetchSnapshot(ctx context.Context, snapshot string, part cluster.Part, directory string) error {
+	if ceph.IsClone(part.ID) {
+		return j.readClone(ctx, part.ID, func(files string) error { return j.copyPart(ctx, filepath.Dir(files), directory, part) })
+	}
 	kept, result, err := j.findSnapshot(snapshot)
 	at := slices.IndexFunc(result.Parts, func(p cluster.Part) bool { return p.ID == part.ID && p.Content == part.Content })
 	if errors.Is(err, fs.ErrNotExist) || err == nil && at < 0 {

@@ -175,7 +175,7 @@ func classify(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case child.DiskFull(err):
-		return fmt.Errorf("%w: the volume's disk is full; free some space there", cluster.ErrNoCapacity)
+		return fmt.Errorf("%w: the volume's disk is full; free some space there, or grow the volume if it is in Ceph", cluster.ErrNoCapacity)
 	}
 	first, _, _ := strings.Cut(err.Error(), "\n")
 	return fmt.Errorf("%w: cannot copy the image's files: %s", cluster.ErrUnavailable, first)

@@ -1,7 +1,7 @@
-// Package ceph keeps disks as RBD images in a Ceph cluster, so a volume is not bound to a node. An
-// image counts as a volume only when its metadata says that it is complete, and Fence and Delete
-// cut off everybody who still has it open. Start reading at [Driver] and fence.go;
-// docs/operate/ceph.md has the setup.
+// Package ceph keeps disks and file systems as RBD images in a Ceph cluster, so a volume is not
+// bound to a node. An image counts as a volume only when its metadata says that it is complete, and
+// Fence and Delete cut off everybody who still has it open. Start reading at [Driver], fence.go and
+// mount.go; docs/operate/ceph.md has the setup.
 //
 // The metadata names the image's internal id. So a node that was believed dead, and continues with
 // a replaced image, cannot change the new one with the same name.
@@ -12,11 +12,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Config says where volumes are kept. Everything but Namespace is required.
@@ -29,10 +32,18 @@ type Config struct {
 	Keyring       string // path of the file with the user's key, readable only for root
 }
 
-// Driver implements storage.Driver, storage.Successor and storage.Prober, for disks.
+// Driver implements storage.Driver, storage.Successor and storage.Prober. After
+// [Driver.AdoptMounts] it is also a storage.Mounter.
 type Driver struct {
 	config Config
 	key    storage.Key
+
+	root    string     // has a directory for each mapping of the node
+	mappers []mapper   // in the order of preference
+	locks   wait.Locks // by volume; held while its mount changes
+
+	mu      sync.Mutex
+	mounted map[string]*mount // by volume
 }
 
 var (
@@ -48,7 +59,7 @@ func Open(c Config) (*Driver, error) {
 	if err == nil {
 		key, err = readKey(c.Keyring, c.User)
 	}
-	return &Driver{c, key}, cluster.Wrap(err, "volumes in Ceph")
+	return &Driver{config: c, key: key}, cluster.Wrap(err, "volumes in Ceph")
 }
 
 // name is a word without separators, which is safe as an argument of programs.
@@ -85,14 +96,17 @@ func (d *Driver) place(id string) storage.Place {
 	}}
 }
 
-// Find implements storage.Driver.
+// Find implements storage.Driver. It mounts nothing.
 func (d *Driver) Find(ctx context.Context, id string) (storage.Place, error) {
-	image, err := d.look(ctx, id)
+	if _, mounted := d.mountOf(id); mounted {
+		return d.mapping(id).place(), nil
+	}
+	image, err := d.lookWhole(ctx, id)
 	switch {
 	case err != nil:
 		return storage.Place{}, err
-	case !image.whole():
-		return storage.Place{}, fmt.Errorf("volume %s: %w: Ceph only has an unfinished image of it", id, cluster.ErrNotFound)
+	case image.content() == cluster.ContentFiles:
+		return d.mapping(id).place(), nil
 	}
 	return d.place(id), nil
 }
@@ -153,28 +167,31 @@ const cleanLimit = time.Minute
 
 // make makes a new image, whole or not at all.
 func (d *Driver) make(ctx context.Context, volume storage.Volume, origin storage.Origin) error {
-	if volume.Content != cluster.ContentDisk {
-		return fmt.Errorf("%w: Ceph stores only VM disks, not a %s", cluster.ErrInvalid, volume.Content)
-	}
-	source, err := d.source(ctx, origin)
+	content, err := d.source(ctx, volume.Content, origin)
 	if err != nil {
 		return err
 	}
-	return d.fill(ctx, volume.ID, volume.SizeMiB, source)
+	return d.fill(ctx, volume.ID, volume, content)
 }
 
-// fill creates an image with the content of source, and marks it as complete.
-func (d *Driver) fill(ctx context.Context, name string, mib int64, source options) error {
+// filler writes the initial content of a new, blank image.
+type filler func(ctx context.Context, blank image) error
+
+// fill creates an image, writes its content unless that is nil, and marks it as complete.
+func (d *Driver) fill(ctx context.Context, name string, volume storage.Volume, content filler) error {
 	return d.whileRoom(ctx, func(ctx context.Context) error {
-		if _, err := d.rbd(ctx, "create", "--size", fmt.Sprintf("%dM", mib), "--image-feature", "layering", d.spec(name)); err != nil {
+		if _, err := d.rbd(ctx, "create", "--size", fmt.Sprintf("%dM", imageMiB(volume.Content, volume.SizeMiB)), "--image-feature", "layering", d.spec(name)); err != nil {
 			return err
 		}
 		made, err := d.lookAt(ctx, name)
 		if err != nil {
 			return err
 		}
-		if source != nil {
-			err = d.copy(ctx, source, name)
+		if volume.Content == cluster.ContentFiles {
+			err = d.markFileSystem(ctx, made, volume.SizeMiB)
+		}
+		if err == nil && content != nil {
+			err = content(ctx, made)
 		}
 		if err == nil {
 			_, err = d.rbd(ctx, "image-meta", "set", d.spec(made.name), made.mark(), "yes")
@@ -200,21 +217,40 @@ func (d *Driver) clean(ctx context.Context, made image) error {
 	return d.remove(ctx, made.name)
 }
 
-// source describes a volume's initial content to qemu-img; nil is empty. It cuts off everybody who
-// still writes to the volume that is copied.
-func (d *Driver) source(ctx context.Context, origin storage.Origin) (options, error) {
+// source returns the filler of a volume's initial content. It cuts off everybody who still writes
+// to the volume that is copied.
+func (d *Driver) source(ctx context.Context, content cluster.VolumeContent, origin storage.Origin) (filler, error) {
 	switch {
 	case origin.Volume != "":
-		if _, err := d.Find(ctx, origin.Volume); err != nil {
+		source, err := d.lookWhole(ctx, origin.Volume)
+		if err == nil {
+			err = source.checkContent(content)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("the source volume: %w", err)
 		}
-		return d.options(origin.Volume), d.expel(ctx, origin.Volume)
+		return d.copyOf(source), d.expel(ctx, origin.Volume)
+	case origin.Image != nil && origin.Image.Format.VolumeContent() != content:
+		return nil, fmt.Errorf("%w: a %s cannot be copied from %s", cluster.ErrInvalid, content, origin.Image.Format)
+	case content == cluster.ContentFiles:
+		return d.newFileSystem(func(ctx context.Context, files string) error { return local.CreateFiles(ctx, files, origin.Image) }), nil
+	case content != cluster.ContentDisk:
+		return nil, fmt.Errorf("%w: %q is not a content of volumes", cluster.ErrInvalid, content)
 	case origin.Image == nil:
 		return nil, nil
-	case origin.Image.Format != cluster.FormatQcow2 && origin.Image.Format != cluster.FormatRaw:
-		return nil, fmt.Errorf("%w: a disk cannot be copied from %s", cluster.ErrInvalid, origin.Image.Format)
 	}
-	return options{{"driver", string(origin.Image.Format)}, {"file.driver", "file"}, {"file.filename", origin.Image.Path}}, nil
+	file := options{{"driver", string(origin.Image.Format)}, {"file.driver", "file"}, {"file.filename", origin.Image.Path}}
+	return func(ctx context.Context, blank image) error { return d.copy(ctx, file, blank.name) }, nil
+}
+
+// copyOf returns a filler that copies another image.
+func (d *Driver) copyOf(source image) filler {
+	return func(ctx context.Context, blank image) error {
+		if source.content() == cluster.ContentFiles {
+			return d.copyFileSystem(ctx, source, blank)
+		}
+		return d.copy(ctx, d.options(source.name), blank.name)
+	}
 }
 
 // Delete implements storage.Driver. It cuts off everybody who still has the volume open.

@@ -19,7 +19,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/ceph/cephtest"
-	"github.com/ciaocloud/ciao/cluster/storage/storagetest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -30,22 +29,7 @@ const note = "from an image"
 func TestCeph(t *testing.T) {
 	require.Slow(t)
 	c := cephtest.Start(t)
-	disks := []cluster.VolumeContent{cluster.ContentDisk}
-	t.Run("Conformance", func(t *testing.T) {
-		storagetest.Run(t, disks, func(t *testing.T) storagetest.Harness {
-			config := namespace(t, c)
-			image := filepath.Join(t.TempDir(), "image,1.raw") // a comma separates options of QEMU
-			writeFile(t, image, append([]byte(note), make([]byte, 1<<20-len(note))...))
-			return storagetest.Harness{
-				Driver: open(t, config), Reopen: func(t *testing.T) storage.Driver { return open(t, config) },
-				Write: writeNote, Read: readNote, Size: func(t *testing.T, place storage.Place) int64 { return size(t, c, place) }, Note: note,
-				Images: map[cluster.VolumeContent]storage.Image{
-					cluster.ContentDisk:  {Path: image, Format: cluster.FormatRaw},
-					cluster.ContentFiles: {Path: image, Format: cluster.FormatTar},
-				},
-			}
-		})
-	})
+	t.Run("Conformance", func(t *testing.T) { conformance(t, c, cluster.ContentDisk, fuseMapper{}) })
 	for name, test := range map[string]func(*testing.T, cephtest.Cluster){
 		"Fence": testFence, "DeleteCutsOff": testDeleteCutsOff, "Half": testHalf, "Late": testLate, "LargerImage": testLargerImage, "Refused": testRefused,
 		"Succeed":   testSucceed,

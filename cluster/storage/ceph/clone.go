@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +44,22 @@ func checkIDs(ids ...string) error {
 	return nil
 }
 
+// IsClone reports whether a name is that of a [Clone].
+func IsClone(name string) bool {
+	kind, _, _, ok := parseName(name)
+	return ok && kind == cloned
+}
+
+func (d *Driver) lookClone(ctx context.Context, name string, content cluster.VolumeContent) (image, error) {
+	if err := checkClone(name); err != nil {
+		return image{}, err
+	}
+	found, err := d.lookAt(ctx, name)
+	return found, cmp.Or(err, found.checkContent(content))
+}
+
 func checkClone(name string) error {
-	if kind, _, _, ok := parseName(name); !ok || kind != cloned {
+	if !IsClone(name) {
 		return fmt.Errorf("%w: %q is not a copy of a volume in Ceph", cluster.ErrInvalid, name)
 	}
 	return nil
@@ -53,7 +68,7 @@ func checkClone(name string) error {
 // Clone is a copy-on-write copy of a volume. It outlives the volume.
 type Clone struct {
 	Place storage.Place
-	Bytes int64
+	Bytes int64 // the size of a disk, or the used space of a file system
 }
 
 // Clone clones volumes for an owner, replacing the owner's earlier clones. The clones capture the
@@ -88,16 +103,19 @@ func (d *Driver) instant(owner, volume string) string {
 
 func (d *Driver) clone(ctx context.Context, owner string, volumes []string, during func(func(context.Context) error) error) ([]Clone, error) {
 	err := each(volumes, func(volume string) error {
-		if _, err := d.Find(ctx, volume); err != nil {
+		if _, err := d.lookWhole(ctx, volume); err != nil {
 			return err
 		}
-		return d.dropInstants(ctx, volume)
+		return cmp.Or(d.dropInstants(ctx, volume), d.Flush(ctx, volume)) // to shorten the pause
 	})
 	if err != nil {
 		return nil, err
 	}
 	err = during(func(ctx context.Context) error {
 		return each(volumes, func(volume string) error {
+			if err := d.Flush(ctx, volume); err != nil {
+				return err
+			}
 			// Do not ask clients to quiesce: a dead one would fail the request, and a live one is
 			// already paused.
 			_, err := d.rbd(ctx, "snap", "create", "--no-progress", "--skip-quiesce", d.instant(owner, volume))
@@ -115,20 +133,24 @@ func (d *Driver) clone(ctx context.Context, owner string, volumes []string, duri
 			return nil, fmt.Errorf("clone volume %s: %w", volume, err)
 		}
 		made, err := d.lookAt(ctx, name)
+		bytes := made.Size
+		if err == nil && made.content() == cluster.ContentFiles {
+			bytes, err = d.replayJournal(ctx, name)
+		}
 		if err != nil {
 			return nil, err
 		}
-		clones = append(clones, Clone{d.place(name), made.Size})
+		clones = append(clones, Clone{d.place(name), bytes})
 	}
 	return clones, nil
 }
 
-// each calls do for all volumes at once.
-func each(volumes []string, do func(volume string) error) error {
-	errs := make([]error, len(volumes))
+// each calls do for all items at once.
+func each[T any](items []T, do func(T) error) error {
+	errs := make([]error, len(items))
 	var group sync.WaitGroup
-	for i, volume := range volumes {
-		group.Go(func() { errs[i] = do(volume) })
+	for i, item := range items {
+		group.Go(func() { errs[i] = do(item) })
 	}
 	group.Wait()
 	return errors.Join(errs...)
@@ -161,7 +183,7 @@ func (d *Driver) flattenClones(ctx context.Context, volume string) error {
 	}
 	err := d.room(ctx)
 	for _, child := range children {
-		if err == nil && checkClone(child.Image) == nil {
+		if err == nil && IsClone(child.Image) {
 			err = d.whileRoom(ctx, func(ctx context.Context) error {
 				_, err := d.rbd(ctx, "flatten", "--no-progress", d.spec(child.Image))
 				return err
@@ -179,8 +201,7 @@ func (d *Driver) Export(ctx context.Context, clone string, w io.Writer) error {
 	if err := checkClone(clone); err != nil {
 		return err
 	}
-	limits := []string{"--client-mount-timeout=" + connectSeconds, fmt.Sprintf("--rados-osd-op-timeout=%.0f", commandLimit.Seconds())}
-	return d.stream(ctx, "rbd", slices.Concat(d.login(), limits, []string{"export", "--no-progress", d.spec(clone), "-"}), nil, w)
+	return d.transfer(ctx, nil, w, "export", d.spec(clone), "-")
 }
 
 // Drop removes an owner's clones, and the leftovers of its Stage and Commit. It first finishes a

@@ -3,6 +3,7 @@ package ceph
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -71,7 +72,7 @@ func (d *Driver) fence(ctx context.Context, id string, token uint64) error {
 // removeKeys removes keys from an image's metadata.
 func (d *Driver) removeKeys(ctx context.Context, id string, keys []string) error {
 	for _, key := range keys {
-		if _, err := d.rbd(ctx, "image-meta", "remove", d.spec(id), key); err != nil {
+		if _, err := d.rbd(ctx, "image-meta", "remove", d.spec(id), key); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 			return err
 		}
 	}
@@ -106,6 +107,22 @@ func (d *Driver) confirm(ctx context.Context, id string, token uint64) error {
 		return fmt.Errorf("%w: Ceph does not list the instance as its client", cluster.ErrUnavailable)
 	}
 	return nil
+}
+
+// forgetHolders removes the holders of a token once they have closed the image, so that the next
+// Fence need not add them to the blocklist.
+func (d *Driver) forgetHolders(ctx context.Context, id string, token uint64) error {
+	found, err := d.look(ctx, id)
+	if err != nil {
+		return err
+	}
+	var keys []string
+	for _, h := range found.holders() {
+		if h.token == token {
+			keys = append(keys, h.key())
+		}
+	}
+	return d.removeKeys(ctx, id, keys)
 }
 
 func tokenKey(token uint64) string { return tokenPrefix + strconv.FormatUint(token, 10) }

@@ -28,6 +28,8 @@ const (
 	tokenPrefix = "ciao.token."
 	// followed by a token, a dot and the address of a client that has confirmed this token
 	holderPrefix = "ciao.holder."
+	// followed by the volume's size in MiB: the image has a file system that a node has created
+	fileSystemPrefix = "ciao.filesystem."
 )
 
 // mark is the key that makes an image count as a volume.
@@ -35,12 +37,42 @@ func (i image) mark() string { return wholePrefix + i.ID }
 
 func (i image) whole() bool { return i.meta[i.mark()] }
 
+func fileSystemKey(mib int64) string { return fileSystemPrefix + strconv.FormatInt(mib, 10) }
+
+// volumeMiB is the size of the volume, which for a file system is less than that of its image.
+func (i image) volumeMiB() int64 {
+	if sizes := i.numbers(fileSystemPrefix); len(sizes) > 0 {
+		return int64(slices.Max(sizes))
+	}
+	return i.Size >> 20
+}
+
+// content also works for a clone, which inherits its parent's metadata.
+func (i image) content() cluster.VolumeContent {
+	if len(i.numbers(fileSystemPrefix)) > 0 {
+		return cluster.ContentFiles
+	}
+	return cluster.ContentDisk
+}
+
+// checkContent keeps a VM's disk from being mounted: its guest could attack the node's kernel with
+// a crafted file system.
+func (i image) checkContent(wanted cluster.VolumeContent) error {
+	if i.content() != wanted {
+		return fmt.Errorf("%w: its image in Ceph is a %s, not a %s", cluster.ErrInvalid, i.content(), wanted)
+	}
+	return nil
+}
+
 // tokens are the fencing tokens in an image's metadata; the largest is last.
-func (i image) tokens() (all []uint64) {
+func (i image) tokens() []uint64 { return i.numbers(tokenPrefix) }
+
+// numbers returns the numbers that follow a prefix in the keys of an image's metadata, sorted.
+func (i image) numbers(prefix string) (all []uint64) {
 	for key := range i.meta {
-		number, is := strings.CutPrefix(key, tokenPrefix)
-		if token, err := strconv.ParseUint(number, 10, 64); is && err == nil {
-			all = append(all, token)
+		number, is := strings.CutPrefix(key, prefix)
+		if n, err := strconv.ParseUint(number, 10, 64); is && err == nil {
+			all = append(all, n)
 		}
 	}
 	slices.Sort(all)
@@ -78,6 +110,15 @@ func (d *Driver) look(ctx context.Context, id string) (image, error) {
 		return image{}, fmt.Errorf("volume %q: %w: it is not an id", id, cluster.ErrInvalid)
 	}
 	return d.lookAt(ctx, id)
+}
+
+// lookWhole is like look, but ignores an unfinished image.
+func (d *Driver) lookWhole(ctx context.Context, id string) (image, error) {
+	found, err := d.look(ctx, id)
+	if err == nil && !found.whole() {
+		return image{}, fmt.Errorf("volume %s: %w: Ceph only has an unfinished image of it", id, cluster.ErrNotFound)
+	}
+	return found, err
 }
 
 // lookAt is look for any image, by a name that is known to be safe.

@@ -7,30 +7,52 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
 
 // restoredPrefix, followed by an owner, is the metadata key of an image that Stage made for it.
 const restoredPrefix = "ciao.restored."
 
-// Stage prepares a volume's new content from a clone or a file. The volume need not exist, and
-// never shrinks. Optionally call [Driver.Commit], and then always call [Driver.Drop]. After a
-// Commit for the same owner, Stage and Commit do nothing.
+// Stage prepares a volume's new content from a clone, a file or a directory. The volume need not
+// exist, and never shrinks. Optionally call [Driver.Commit], and then always call [Driver.Drop].
+// After a Commit for the same owner, Stage and Commit do nothing.
 func (d *Driver) Stage(ctx context.Context, owner string, volume storage.Volume, from storage.Place) error {
-	return cluster.Wrap(d.stage(ctx, owner, volume, from), "restore volume %s", volume.ID)
+	if from.Directory != "" {
+		return d.StageFiles(ctx, owner, volume, func(ctx context.Context, files string) error { return precopy.Tree(ctx, from.Directory, files) })
+	}
+	err := d.stage(ctx, owner, volume, func() (filler, error) {
+		if from.File.Path != "" {
+			return d.source(ctx, volume.Content, storage.Origin{Image: (*storage.Image)(&from.File)})
+		}
+		clone, err := d.lookClone(ctx, from.RBD.Image, volume.Content)
+		return d.copyOf(clone), err
+	})
+	return cluster.Wrap(err, "restore volume %s", volume.ID)
 }
 
-func (d *Driver) stage(ctx context.Context, owner string, volume storage.Volume, from storage.Place) error {
+// StageFiles is like [Driver.Stage] for a new file system. fill gets its empty directory, and may
+// keep temporary files beside that.
+func (d *Driver) StageFiles(ctx context.Context, owner string, volume storage.Volume, fill func(ctx context.Context, directory string) error) error {
+	volume.Content = cluster.ContentFiles
+	return d.stage(ctx, owner, volume, func() (filler, error) {
+		return d.newFileSystem(func(ctx context.Context, files string) error {
+			if err := local.CreateFiles(ctx, files, nil); err != nil {
+				return err
+			}
+			return fill(ctx, files)
+		}), nil
+	})
+}
+
+// stage opens the source only if the content is not staged yet.
+func (d *Driver) stage(ctx context.Context, owner string, volume storage.Volume, open func() (filler, error)) error {
 	s, err := d.survey(ctx, owner, volume.ID)
 	if err != nil || s.committed() || s.ready() {
 		return err
 	}
-	source := d.options(from.RBD.Image)
-	if from.File.Path != "" {
-		source, err = d.source(ctx, storage.Origin{Image: (*storage.Image)(&from.File)})
-	} else if err = checkClone(from.RBD.Image); err == nil {
-		_, err = d.lookAt(ctx, from.RBD.Image)
-	}
+	source, err := open()
 	if err == nil {
 		err = d.room(ctx)
 	}
@@ -38,7 +60,8 @@ func (d *Driver) stage(ctx context.Context, owner string, volume storage.Volume,
 		err = d.remove(ctx, s.next.name)
 	}
 	if err == nil {
-		err = d.fill(ctx, s.next.name, max(volume.SizeMiB, s.present.Size>>20), source)
+		volume.SizeMiB = max(volume.SizeMiB, s.present.volumeMiB())
+		err = d.fill(ctx, s.next.name, volume, source)
 	}
 	if err == nil {
 		_, err = d.rbd(ctx, "image-meta", "set", d.spec(s.next.name), s.mark, "yes")

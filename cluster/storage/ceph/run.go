@@ -44,6 +44,12 @@ func (d *Driver) rbd(ctx context.Context, args ...string) ([]byte, error) {
 	return said, err
 }
 
+// transfer runs a command of rbd that may take long. Each of its requests has a deadline.
+func (d *Driver) transfer(ctx context.Context, input *os.File, w io.Writer, args ...string) error {
+	limits := []string{"--client-mount-timeout=" + connectSeconds, fmt.Sprintf("--rados-osd-op-timeout=%.0f", commandLimit.Seconds())}
+	return d.stream(ctx, "rbd", slices.Concat(d.login(), limits, args, []string{"--no-progress"}), input, w)
+}
+
 // query runs rbd, and decodes its output.
 func (d *Driver) query(ctx context.Context, out any, args ...string) error {
 	said, err := d.rbd(ctx, append(args, "--format", "json")...)
@@ -97,6 +103,9 @@ func (d *Driver) options(id string) options {
 	return o
 }
 
+// keyObject passes the key to a program of QEMU, which has it as its descriptor 3.
+const keyObject = "secret,id=key,format=base64,file=/proc/self/fd/3"
+
 // copy copies a disk into a new image, which contains only zeros.
 func (d *Driver) copy(ctx context.Context, source options, id string) error {
 	key, err := d.key.File()
@@ -105,7 +114,7 @@ func (d *Driver) copy(ctx context.Context, source options, id string) error {
 	}
 	defer key.Close()
 	_, err = d.run(ctx, "qemu-img", []string{
-		"convert", "-q", "-n", "--target-is-zero", "--object", "secret,id=key,format=base64,file=/proc/self/fd/3",
+		"convert", "-q", "-n", "--target-is-zero", "--object", keyObject,
 		"--image-opts", "--target-image-opts", "--", source.String(), d.options(id).String(),
 	}, key)
 	return err
@@ -119,11 +128,11 @@ func (d *Driver) run(ctx context.Context, program string, args []string, file *o
 }
 
 // stream runs a program and classifies its error. The program dies with this process, even after
-// SIGKILL, because nothing would track it afterwards. file becomes its descriptor 3.
+// SIGKILL, because nothing would track it afterwards. file becomes its descriptors 0 and 3.
 func (d *Driver) stream(ctx context.Context, program string, args []string, file *os.File, w io.Writer) error {
 	command := exec.CommandContext(ctx, program, args...)
 	if file != nil {
-		command.ExtraFiles = []*os.File{file}
+		command.Stdin, command.ExtraFiles = file, []*os.File{file}
 	}
 	command.WaitDelay = time.Second
 	command.Env = append(os.Environ(), "CEPH_ARGS=")
@@ -218,6 +227,9 @@ func (d *Driver) whileRoom(ctx context.Context, do func(context.Context) error) 
 	}()
 	return do(ctx)
 }
+
+// Writable implements storage.Mounter.
+func (d *Driver) Writable(ctx context.Context) error { return d.room(ctx) }
 
 // room checks that Ceph accepts new data. The error is cluster.ErrNoCapacity if the cluster, the
 // pool or the pool's quota is full.

@@ -158,23 +158,27 @@ func (d *Driver) fill(ctx context.Context, directory string, volume storage.Volu
 }
 
 func (d *Driver) fillFiles(ctx context.Context, files string, origin storage.Origin) error {
-	// Containers run as any user, so the files' own modes must protect them.
-	if err := errors.Join(os.Mkdir(files, 0o755), os.Chmod(files, 0o755), label(files)); err != nil {
+	if err := CreateFiles(ctx, files, origin.Image); err != nil || origin.Volume == "" {
 		return err
 	}
-	switch {
-	case origin.Volume != "":
-		source, err := d.source(ctx, origin.Volume, cluster.ContentFiles)
-		if err != nil {
-			return err
-		}
-		return precopy.Tree(ctx, source, files)
-	case origin.Image == nil:
-		return nil
-	case origin.Image.Format != cluster.FormatTar:
-		return fmt.Errorf("%w: a file system cannot be copied from %s", cluster.ErrInvalid, origin.Image.Format)
+	source, err := d.source(ctx, origin.Volume, cluster.ContentFiles)
+	if err != nil {
+		return err
 	}
-	return unpack(ctx, origin.Image.Path, files)
+	return precopy.Tree(ctx, source, files)
+}
+
+// CreateFiles creates the directory of a new volume, with the content of an image unless that is
+// nil.
+func CreateFiles(ctx context.Context, files string, image *storage.Image) error {
+	// Containers run as any user, so the files' own modes must protect them.
+	switch err := errors.Join(os.Mkdir(files, 0o755), os.Chmod(files, 0o755), label(files)); {
+	case err != nil || image == nil:
+		return err
+	case image.Format != cluster.FormatTar:
+		return fmt.Errorf("%w: a file system cannot be copied from %s", cluster.ErrInvalid, image.Format)
+	}
+	return unpack(ctx, image.Path, files)
 }
 
 // source is the path of the volume that is copied.

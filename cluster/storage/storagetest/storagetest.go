@@ -31,11 +31,9 @@ type Harness struct {
 
 	// Size is how large a disk is, in MiB.
 	Size func(t *testing.T, place storage.Place) int64
-
-	contents []cluster.VolumeContent
 }
 
-// Run runs the suite for what a driver keeps; open makes one that is empty.
+// Run runs the suite for volumes of some contents; open makes a driver without volumes.
 func Run(t *testing.T, contents []cluster.VolumeContent, open func(t *testing.T) Harness) {
 	for _, content := range contents {
 		for name, test := range map[string]func(*testing.T, Harness, cluster.VolumeContent){
@@ -43,9 +41,7 @@ func Run(t *testing.T, contents []cluster.VolumeContent, open func(t *testing.T)
 			"Grow": grow,
 		} {
 			t.Run(string(content)+"/"+name, func(t *testing.T) {
-				h := open(t)
-				h.contents = contents
-				test(t, h, content)
+				test(t, open(t), content)
 			})
 		}
 	}
@@ -193,13 +189,9 @@ func refusals(t *testing.T, h Harness, content cluster.VolumeContent) {
 		other = cluster.ContentFiles
 	}
 	source := volume(other)
-	if slices.Contains(h.contents, other) {
-		h.create(t, source, storage.Origin{})
-		if err := h.Driver.Create(t.Context(), v, storage.Origin{Volume: source.ID}); !errors.Is(err, cluster.ErrInvalid) {
-			t.Errorf("copy of a %s: %v, want invalid", other, err)
-		}
-	} else if err := h.Driver.Create(t.Context(), source, storage.Origin{}); !errors.Is(err, cluster.ErrInvalid) {
-		t.Errorf("a %s: %v, want invalid", other, err)
+	h.create(t, source, storage.Origin{})
+	if err := h.Driver.Create(t.Context(), v, storage.Origin{Volume: source.ID}); !errors.Is(err, cluster.ErrInvalid) {
+		t.Errorf("copy of a %s: %v, want invalid", other, err)
 	}
 	image := h.Images[other]
 	if err := h.Driver.Create(t.Context(), v, storage.Origin{Image: &image}); !errors.Is(err, cluster.ErrInvalid) {
