@@ -116,7 +116,9 @@ func (s *Setup) awaitCeph(ctx context.Context) error {
 // removeCephUsers removes all that may use Ceph while it still runs. The data is about to be
 // deleted, so the mappers are killed: then nothing waits for a Ceph that is down or full.
 func (s *Setup) removeCephUsers(ctx context.Context) error {
-	err := s.eachNode(func(_ string, n node) error { return errors.Join(n.signalCephClients(unix.SIGKILL), n.joinCeph()) })
+	err := s.eachNode(func(id string, n node) error {
+		return errors.Join(s.remains(id, n).SignalMappers(unix.SIGKILL), n.joinCeph())
+	})
 	if exists(s.layout.daemons()) {
 		_ = s.supervisor.Apply(ctx, s.layout.cephDaemons()) // the next step ends all daemons anyway
 	}

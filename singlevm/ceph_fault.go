@@ -6,20 +6,16 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
-	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/vm"
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/internal/packages"
-	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
 // All nodes reach Ceph from the machine's own network namespace. To tell their clients apart, each
@@ -33,44 +29,6 @@ func (n node) group() string { return strconv.Itoa(groupBase + n.number) }
 // inGroup returns a command that runs another one with the node's group.
 func (n node) inGroup(command []string) []string {
 	return append([]string{packages.Find("setpriv"), "--groups", n.group()}, command...)
-}
-
-// cephPrograms are the clients that a launcher starts. The kernel clips names to 15 bytes.
-var cephPrograms = []string{"qemu-storage-da", "qemu-img", "rbd", "rados", "ceph"}
-
-// cephClients returns the node's mappers and its other clients of Ceph, except for VMs.
-func (n node) cephClients() (clients []pidfd.ID, err error) {
-	own, err := os.Readlink("/proc/self/ns/pid")
-	if err != nil {
-		return nil, err
-	}
-	entries, err := os.ReadDir("/proc")
-	for _, entry := range entries {
-		pid, _ := strconv.Atoi(entry.Name())
-		process, gone := pidfd.Lookup(pid)
-		// A cluster in a container has the same groups.
-		if space, _ := os.Readlink("/proc/" + entry.Name() + "/ns/pid"); gone != nil || space != own {
-			continue
-		}
-		text, _ := os.ReadFile("/proc/" + entry.Name() + "/status") // it may have exited
-		status := map[string]string{}
-		for line := range strings.Lines(string(text)) {
-			key, value, _ := strings.Cut(line, ":")
-			status[key] = strings.TrimSpace(value)
-		}
-		if status["Groups"] == n.group() && slices.Contains(cephPrograms, status["Name"]) {
-			clients = append(clients, process.ID)
-		}
-	}
-	return clients, err
-}
-
-func (n node) signalCephClients(signal unix.Signal) error {
-	clients, err := n.cephClients()
-	for _, client := range clients {
-		err = errors.Join(err, client.Signal(signal))
-	}
-	return err
 }
 
 func (n node) cephTable() *nftables.Table {

@@ -106,10 +106,10 @@ func (s *Setup) removeContainers(ctx context.Context) error {
 	return s.removeImage(ctx)
 }
 
-// removeProcesses removes what nodes have of instances that are processes.
+// removeProcesses removes the nodes' processes and VMs, and then their mounts of volumes in Ceph.
 func (s *Setup) removeProcesses(ctx context.Context) error {
 	return errors.Join(sandbox.Release(ctx, sandbox.ControllerMark(ClusterName)), s.eachNode(func(id string, n node) error {
-		return s.remains(id, n).Instances(ctx)
+		return errors.Join(s.remains(id, n).Instances(ctx), s.remains(id, n).Volumes(ctx))
 	}))
 }
 

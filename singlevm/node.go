@@ -194,11 +194,8 @@ func (n node) daemons() (wanted []supervise.Daemon, err error) {
 			d.Name, d.After = n.named(d.Name), []string{n.named("scheduler")}
 		case "launcher":
 			d.Name, d.Summary, d.After = n.daemon(), "node "+strconv.Itoa(n.number), []string{"scheduler", "dhcp"}
-			if exists(n.layout.storageFile()) {
-				d.Command = n.inGroup(d.Command)
-			}
 			if n.layout.ceph().Created() {
-				d.After = append(d.After, "ceph-osd")
+				d.Command, d.After = n.inGroup(d.Command), append(d.After, "ceph-osd")
 			}
 		case "web":
 			if n != n.layout.webNode() {

@@ -129,7 +129,7 @@ func (s *Setup) healNode(ctx context.Context, n node) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(join(ctx, id), n.joinCeph(), n.signalCephClients(unix.SIGCONT),
+	err = errors.Join(join(ctx, id), n.joinCeph(), s.remains(id, n).SignalMappers(unix.SIGCONT),
 		s.containersOf(ctx, id, s.engine.ContainerUnpause, engine.StatePaused), s.signalNode(ctx, n, id, unix.SIGCONT))
 	if err == nil {
 		err = os.RemoveAll(n.faultFile())
@@ -143,7 +143,7 @@ func (s *Setup) healNode(ctx context.Context, n node) error {
 // stopNode disconnects the node first, because a machine that loses its power says no goodbye. Its
 // mappers die before its instances, so that nothing is flushed to Ceph.
 func (s *Setup) stopNode(ctx context.Context, n node, id string) error {
-	if err := errors.Join(partition(ctx, id), n.signalCephClients(unix.SIGKILL)); err != nil {
+	if err := errors.Join(partition(ctx, id), s.remains(id, n).SignalMappers(unix.SIGKILL)); err != nil {
 		return err
 	}
 	// A controller would resign, and hand over its part in the store.
@@ -160,7 +160,7 @@ func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 		return err
 	}
 	// The launcher may have started a mapper just before it ended.
-	if err := errors.Join(n.signalCephClients(unix.SIGKILL), n.joinCeph()); err != nil {
+	if err := errors.Join(s.remains(id, n).SignalMappers(unix.SIGKILL), n.joinCeph()); err != nil {
 		return err
 	}
 	if err := launcher.SimulateReboot(n.directory()); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -174,7 +174,7 @@ func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 		return s.containersOf(ctx, id, kill, engine.StateRunning, engine.StatePaused)
 	})
 	crash := func(c install.Carriers) error { return c.Crash(ctx) }
-	return errors.Join(err, remains.Carriers(crash), remains.Secrets(), remains.Networks(ctx))
+	return errors.Join(err, remains.Carriers(crash), remains.Volumes(ctx), remains.Secrets(), remains.Networks(ctx))
 }
 
 // freezeNode cuts the node off first, because its kernel runs on and would answer. The launcher
@@ -185,7 +185,7 @@ func (s *Setup) freezeNode(ctx context.Context, n node, id string) error {
 		partition(ctx, id),
 		s.signalNode(ctx, n, id, unix.SIGSTOP),
 		s.containersOf(ctx, id, s.engine.ContainerPause, engine.StateRunning),
-		n.signalCephClients(unix.SIGSTOP))
+		s.remains(id, n).SignalMappers(unix.SIGSTOP))
 }
 
 // signalDaemons signals those of the named daemons that run.

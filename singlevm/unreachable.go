@@ -100,5 +100,7 @@ func (s *Setup) removeDaemons(ctx context.Context) (err error) {
 	if supervise.SystemdRuns() {
 		err = errors.Join(os.RemoveAll(bootUnitLink), os.RemoveAll(bootUnit))
 	}
-	return errors.Join(err, s.supervisor.Remove(ctx))
+	// The mappers end with the daemons, and volumes in the Ceph of --storage outlive the cluster.
+	flush := func(id string, n node) error { return s.remains(id, n).FlushVolumes(ctx) }
+	return errors.Join(err, s.eachNode(flush), s.supervisor.Remove(ctx))
 }
