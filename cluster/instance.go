@@ -28,7 +28,7 @@ type Instance struct {
 	Node       string `json:"node,omitempty"`
 	// it has run on Node, where the restart policy on-node keeps it
 	Bound bool `json:"bound,omitempty"`
-	// restart: any-node moved it off a missing node, and it has not run or ended since; it waits
+	// a failover has moved it off its node, and it has not run or ended since; it waits
 	// without a deadline for capacity and for its network
 	Displaced bool `json:"displaced,omitempty"`
 	// container: what Node last reported

@@ -27,7 +27,8 @@ type Volume struct {
 	// empty is StorageLocal, or undecided as long as Content is
 	Storage Storage `json:"storage,omitempty"`
 	// in shared storage: grows with each instance that gets the volume, and with each node that the
-	// instance is placed on; of a local volume: grows with each move
+	// instance is placed on, unless a sharer may be running; of a local volume: grows with each
+	// move
 	Token    uint64        `json:"token,omitempty"`
 	SizeMiB  int64         `json:"size_mib"`
 	Image    *ImageContent `json:"image,omitempty"`  // that it began as a copy of
@@ -96,13 +97,16 @@ func (s Storage) Check(field string, problems *Problems) {
 }
 
 // Keeps says whether a storage can keep volumes with a content.
-func (s Storage) Keeps(content VolumeContent) bool {
-	return s != StorageCeph || content != ContentFiles
-}
+//
+// Deprecated: Every storage keeps every content.
+func (s Storage) Keeps(VolumeContent) bool { return true }
 
 // Shared reports whether the volume is in shared storage, which all nodes reach. Such a volume has
 // no Node. For volumes that instances share, see VolumePlace.Shared.
 func (v Volume) Shared() bool { return v.Storage == StorageCeph }
+
+// CephFiles reports whether the volume is a file system in Ceph, which one node mounts at a time.
+func (v Volume) CephFiles() bool { return v.Shared() && v.Content == ContentFiles }
 
 // Stays reports whether the volume must not be created on another node: it may already exist on its
 // node, or its source is there.
@@ -260,7 +264,6 @@ func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	problems.AddIf(len(v.CopyOf) > maxRef, at+"copy_of", "is too long for the name or id of a volume")
 	problems.AddIf(len(v.Image) > maxRef, at+"image", "is too long for the name or id of an image")
 	v.Storage.Check(at+"storage", problems)
-	problems.AddIf(!v.Storage.Keeps(ContentFor(kind)), at+"storage", "%s stores only VM disks; a %s's volumes are on its node", v.Storage, kind)
 	problems.AddIf(v.Shared && v.Volume == "", at+"shared", "needs an existing volume; create one, and name it with `volume:`")
 	v.Place(0).Check(at, kind, problems)
 }

@@ -36,8 +36,8 @@ type RestartPolicy string
 // Restart policies.
 const (
 	RestartOnNode RestartPolicy = "on-node" // only on its own node, whatever happens; the default
-	// RestartAnyNode also restarts a VM on another node when its own is missing. All its disks must
-	// be in Ceph, which fences the old copy.
+	// RestartAnyNode also restarts an instance on another node when its own is missing. All its
+	// data must be in Ceph, which fences the old copy.
 	RestartAnyNode RestartPolicy = "any-node"
 )
 

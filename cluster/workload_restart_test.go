@@ -12,7 +12,7 @@ func TestAnyNodeIsValidated(t *testing.T) {
 		want string
 	}{
 		"disks that the cluster places": {func(*WorkloadSpec) {}, ""},
-		"a container":                   {func(s *WorkloadSpec) { s.Kind, s.Image, s.Volumes = KindContainer, "nginx", nil }, "run it as a service"},
+		"a container":                   {func(s *WorkloadSpec) { s.Kind, s.Image, s.Volumes = KindContainer, "nginx", nil }, ""},
 		"a root disk":                   {func(s *WorkloadSpec) { s.Image = "debian" }, "begin volumes with {image: debian}"},
 		"a local volume":                {func(s *WorkloadSpec) { s.Volumes[1].Storage = StorageLocal }, "volumes[1].storage: restart: any-node needs"},
 		"a required host":               {func(s *WorkloadSpec) { s.Requirements.Hostname = "second" }, "requires one node"},

@@ -51,6 +51,8 @@ type Config struct {
 	MaxImage int64
 	// Disks is where new disks of VMs are kept; empty is cluster.StorageLocal.
 	Disks cluster.Storage
+	// Filesystems is the same for the volumes of containers and processes.
+	Filesystems cluster.Storage
 	// Volatile says that the store is in memory.
 	Volatile bool
 	// KeepDeleted is how long deleted data is kept. It must match the reconciler's setting.
@@ -126,7 +128,7 @@ func New(config Config) (*Controller, error) {
 	}
 	return &Controller{
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
-		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks, Volatile: config.Volatile, KeepDeleted: config.KeepDeleted}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
+		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks, Filesystems: config.Filesystems, Volatile: config.Volatile, KeepDeleted: config.KeepDeleted}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
 		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
 		mirror:    config.Mirror,
 		pace:      newPace(),

@@ -42,9 +42,16 @@ func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match
 	})
 }
 
-// leaveMissingNode lets a starting VM with `restart: any-node` fail over at once, so that its user
-// does not see it go missing first.
+// leaveMissingNode lets a starting instance fail over at once, so that its user does not see it go
+// missing first. Sharers that may be running get their grace period.
 func leaveMissingNode(tx store.Tx, overcommit cluster.Overcommit, i *cluster.Instance) (err error) {
+	if i.Node == "" {
+		return nil
+	}
+	inGrace := func(other cluster.Instance) bool { return state.MayRun(other) && !state.PastGrace(other) }
+	if n, _ := state.Nodes.Get(tx, i.Node); n.State != cluster.NodeMissing || slices.ContainsFunc(state.FailoverOf(tx, *i).Group[1:], inGrace) {
+		return nil
+	}
 	if !recovery.MayFailOver(tx, *i) || recovery.Obstacle(tx, overcommit, *i) != "" {
 		return nil
 	}
@@ -116,7 +123,7 @@ func startAlone(r store.Reader, i *cluster.Instance, now time.Time) error {
 		return err
 	}
 	if i.State != cluster.Failed || !state.Crowded(r, *i, i.Node) {
-		return wantActive(i, now)
+		return wantActive(r, i, now)
 	}
 	reason := fmt.Sprintf("another instance of group %q has node %s", i.Spec.Requirements.Spread, i.Node)
 	if i.Bound {
@@ -127,7 +134,7 @@ func startAlone(r store.Reader, i *cluster.Instance, now time.Time) error {
 	return nil
 }
 
-func wantActive(i *cluster.Instance, now time.Time) error {
+func wantActive(r store.Reader, i *cluster.Instance, now time.Time) error {
 	if i.Desired == cluster.WantActive && i.State != cluster.Exited && i.State != cluster.Failed {
 		return nil
 	}
@@ -136,7 +143,7 @@ func wantActive(i *cluster.Instance, now time.Time) error {
 		state.Restart(i, now)
 		return nil
 	case cluster.Missing:
-		if i.Spec.Restart == cluster.RestartAnyNode {
+		if state.FailoverOf(r, *i).Possible() {
 			state.Restart(i, now)
 			return nil
 		}

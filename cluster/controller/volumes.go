@@ -78,6 +78,9 @@ func (c *Controller) addVolume(tx store.Tx, tenant string, request VolumeRequest
 		return volume, err
 	}
 	c.site.DecideStorage(&volume)
+	if err := state.FitImage(tx, &volume, request.SizeMiB); err != nil {
+		return volume, err
+	}
 	return volume, state.Volumes.Add(tx, volume)
 }
 

@@ -5,9 +5,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
-	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -266,14 +264,9 @@ func TestStorageIsChosen(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.untilState(cluster.Stopped, 1)
-		w.write(func(tx store.Tx) error {
-			files := activeImage(w.tenant.ID)
-			files.Name, files.Format = "files", cluster.FormatTar
-			return state.Images.Add(tx, files)
-		})
 		w.volume("any")
 		if _, err := w.c.AttachVolume(w.ctx, w.tenant.ID, "any", "box", cluster.VolumePlace{Target: "/any"}); err != nil {
-			t.Errorf("files are on nodes, whatever the cluster has: %v", err)
+			t.Errorf("files are on nodes by default: %v", err)
 		}
 		refused := func(what string, err error, want string) {
 			t.Helper()
@@ -285,21 +278,12 @@ func TestStorageIsChosen(t *testing.T) {
 		}
 		refused("a copy elsewhere", create(VolumeRequest{Volume: "near", Storage: cluster.StorageCeph}), "it is in storage local, and its copy must be there, too")
 		refused("unknown", create(VolumeRequest{SizeMiB: 1, Storage: "tape"}), `"tape" is not a storage backend`)
-		refused("files in Ceph", create(VolumeRequest{Image: "files", Storage: cluster.StorageCeph}), "ceph holds only VM disks")
-		spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "box", Volumes: []cluster.VolumeSpec{{SizeMiB: 1, Target: "/a", Storage: cluster.StorageCeph}}}
-		_, err = w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "files", Spec: spec})
-		refused("a container's", err, "ceph stores only VM disks")
 		_, err = w.c.AttachVolume(w.ctx, w.tenant.ID, "far", "box", cluster.VolumePlace{Target: "/far"})
 		refused("a container's own", err, "disk")
-		if _, err = w.c.CreateVolume(w.ctx, w.tenant.ID, VolumeRequest{Name: "fresh", SizeMiB: 1, Storage: cluster.StorageCeph}); err != nil {
-			t.Fatal(err)
-		}
-		_, err = w.c.AttachVolume(w.ctx, w.tenant.ID, "fresh", "box", cluster.VolumePlace{Target: "/fresh"})
-		refused("a container's new one", err, "it is in storage ceph, which holds only VM disks")
 		w.disks = ""
 		w.restart()
 		refused("no Ceph", create(VolumeRequest{SizeMiB: 1, Storage: cluster.StorageCeph}), "this cluster has no Ceph")
-		spec = cluster.WorkloadSpec{Kind: cluster.KindVM, Volumes: []cluster.VolumeSpec{{SizeMiB: 1, Storage: cluster.StorageCeph}}}
+		spec := cluster.WorkloadSpec{Kind: cluster.KindVM, Volumes: []cluster.VolumeSpec{{SizeMiB: 1, Storage: cluster.StorageCeph}}}
 		_, err = w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "far", Spec: spec})
 		refused("a workload's without Ceph", err, "volumes[0].storage")
 	})

@@ -189,7 +189,7 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 	both.replica = d.newReplica(db, both.secrets, blobs)
 	settings := controller.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, JoinTimeout: e.scaled(controller.DefaultJoinTimeout), Address: address,
-		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), RevokedFile: e.Config.PKI.Revoked, Disks: e.Config.Storage.Disks(), Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
+		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), RevokedFile: e.Config.PKI.Revoked, Disks: e.Config.Storage.Disks(), Filesystems: e.Config.Storage.Filesystems, Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
 		Volatile: e.Config.Controller.Store.Memory, KeepDeleted: e.Config.Controller.KeepsDeleted(),
 	}
 	files := archiveFiles{Environment: e, db: db, blobs: blobs, authority: authority}

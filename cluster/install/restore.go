@@ -47,7 +47,7 @@ type restoration struct {
 var clusterKeys = []string{
 	"scheduler.cpu_ratio", "scheduler.memory_ratio", "scheduler.disk_ratio", "scheduler.placement",
 	"controller.cnci_idle", "controller.node_grace", "controller.queue", "controller.max_image_mib", "controller.keep_deleted",
-	"network.blocked", "network.allowed", "storage.ceph", "web.require_second_factor",
+	"network.blocked", "network.allowed", "storage.ceph", "storage.filesystems", "web.require_second_factor",
 }
 
 // restore gives a machine without a cluster the cluster file, the CA and the store of a backup. A

@@ -32,13 +32,18 @@ func (m *Manager) files(from subject.Copy, path string) (Files, error) {
 	return Files{m.Tasks, from.Node, from, task.Files{Snapshot: from.Source.Snapshot, Mounts: mounts, Path: path}}, err
 }
 
-// SnapshotFiles prepares to read a path in a snapshot, on its node.
+// SnapshotFiles prepares to read a path in a snapshot, on its node or on one that reaches Ceph.
 func (m *Manager) SnapshotFiles(s cluster.Snapshot, path string) (Files, error) {
 	f, err := m.files(subject.FromSnapshot(s), path)
 	if err != nil {
 		return f, err
 	}
-	switch node, err := state.Nodes.Get(m.Store.Latest(), s.Node); {
+	if f.node == "" {
+		f.node = subject.ChooseNode(m.Store.Latest(), cluster.FeatureReadCopies, s.Subject.Volumes)
+	}
+	switch node, err := state.Nodes.Get(m.Store.Latest(), f.node); {
+	case f.node == "":
+		return f, state.Conflictf("snapshot %s is in Ceph, and no connected node can mount it; use a backup, or try again when one can", s.Name)
 	case err != nil || node.State == cluster.NodeMissing:
 		return f, state.Conflictf("the node of snapshot %s is unreachable; use a backup, or try again when the node is back", s.Name)
 	case tooOldToRead(node):
@@ -60,10 +65,10 @@ func (m *Manager) BackupFiles(b cluster.Backup, path string) (Files, error) {
 	}
 	// The repository's id selects the same node each time, which then has its index in the cache.
 	nodes := slices.Collect(state.Nodes.All(view))
-	if _, err := anyNode(nodes, repository.ID, ""); err != nil {
+	if _, err := anyNode(nodes, repository.ID); err != nil {
 		return f, err
 	}
-	node, err := anyNode(slices.DeleteFunc(nodes, tooOldToRead), repository.ID, "")
+	node, err := anyNode(slices.DeleteFunc(nodes, tooOldToRead), repository.ID)
 	if err != nil {
 		return f, f.needsUpgrade()
 	}

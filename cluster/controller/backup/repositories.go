@@ -253,7 +253,7 @@ func (m *Manager) probe(ctx context.Context, r cluster.Repository, initialize bo
 	if err != nil {
 		return false, err
 	}
-	node, err := anyNode(slices.Collect(state.Nodes.All(m.Store.Latest())), r.ID, "")
+	node, err := anyNode(slices.Collect(state.Nodes.All(m.Store.Latest())), r.ID)
 	if err != nil {
 		return false, err
 	}

@@ -194,7 +194,7 @@ func (all inventory) locate(s cluster.Subject) (c candidate, found bool) {
 		return blocked(!lost && !errors.Is(err, state.ErrRestoreFailed), sentence(err))
 	}
 	if c.Node == "" {
-		node, err := anyNode(all.nodes, subject.Title(s), cluster.StorageCeph)
+		node, err := anyNode(all.nodes, subject.Title(s), s.Volumes...)
 		if c.Node = node.ID; err != nil {
 			return blocked(true, "no node that reaches Ceph and can make backups is connected")
 		}
@@ -223,9 +223,9 @@ func sentence(err error) string {
 
 // anyNode chooses a node for a task that can run anywhere. The same key gets the same node, to
 // reuse restic's cache.
-func anyNode(nodes []cluster.Node, key string, storage cluster.Storage) (cluster.Node, error) {
+func anyNode(nodes []cluster.Node, key string, volumes ...cluster.Volume) (cluster.Node, error) {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n cluster.Node) bool {
-		return n.State == cluster.NodeMissing || !slices.Contains(n.Features, cluster.FeatureBackups) || !n.Reaches(storage)
+		return n.State == cluster.NodeMissing || !slices.Contains(n.Features, cluster.FeatureBackups) || !state.Handles(n, volumes...)
 	})
 	if len(nodes) == 0 {
 		return cluster.Node{}, fmt.Errorf("%w: no node that can make backups is connected; nodes need this release, restic and runc", cluster.ErrUnavailable)

@@ -256,7 +256,7 @@ func (r *runner) work(ctx context.Context, id string, due chore, request task.Ma
 		return task.Result{}, err
 	}
 	// After a failure, another node may get the task.
-	node, err := anyNode(slices.Collect(state.Nodes.All(view)), id+repository.Retry.String(), "")
+	node, err := anyNode(slices.Collect(state.Nodes.All(view)), id+repository.Retry.String())
 	if err != nil {
 		return task.Result{}, err
 	}

@@ -150,8 +150,14 @@ func beingUndone(r store.Reader, d cluster.Deletion) bool {
 
 // cephNode returns a connected node that can erase images in Ceph; empty if there is none.
 func cephNode(r store.Reader) string {
+	var volumes []cluster.Volume
+	for d := range state.Deletions.All(r) {
+		if d.Node == inCeph && d.Purging {
+			volumes = append(volumes, d.Subject.Volumes...)
+		}
+	}
 	for n := range state.Nodes.All(r) {
-		if n.State != cluster.NodeMissing && n.Reaches(cluster.StorageCeph) && slices.Contains(n.Features, cluster.FeatureUndelete) {
+		if n.State != cluster.NodeMissing && state.Handles(n, volumes...) && slices.Contains(n.Features, cluster.FeatureUndelete) {
 			return n.ID
 		}
 	}

@@ -72,6 +72,9 @@ func usedElsewhere(r store.Reader, v cluster.Volume, node string) error {
 	if n, err := state.Nodes.Get(r, node); err == nil && i.Service != "" && state.DataAtStake(i) != "" && !v.Shared() {
 		remedy = fmt.Sprintf("run `ciao stop instance %s`, have an operator run `ciao move --volume %s --to %s`", i.Name, state.VolumeName(v), state.NodeName(n))
 	}
+	if v.Shared() {
+		return state.Conflictf("instance %s uses volume %s, which is in Ceph and cannot be replaced in use; %s, and try again", state.InstanceName(r, v.Instance), v.Name, remedy)
+	}
 	return state.Conflictf("instance %s uses volume %s, and the deleted data is not on its node; %s, and try again", state.InstanceName(r, v.Instance), v.Name, remedy)
 }
 

@@ -1,7 +1,7 @@
 // Package failover is the control loop that reacts to a dead node without an operator: it starts
-// stand-ins for the node's CNCIs, and restarts its VMs with `restart: any-node` elsewhere. A
-// stand-in is removed when its CNCI is back (ADR 46). Package replacement handles planned
-// maintenance, and package recovery nodes that are lost for good.
+// stand-ins for the node's CNCIs, and restarts its instances elsewhere if their data is in Ceph
+// (ADR 109). A stand-in is removed when its CNCI is back (ADR 46). Package replacement handles
+// planned maintenance, and package recovery nodes that are lost for good.
 //
 // The reconciler records a lost agent in Instance.AgentLost, and clears that when the agent has
 // applied the present configuration. It leads the paths to the CNCI that state.ServingCNCI names.

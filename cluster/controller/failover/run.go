@@ -20,8 +20,8 @@ const subnetsPerTransaction = 8
 
 // Run is the loop.
 func Run(ctx context.Context, env loop.Env) error {
-	vms := newMover(env, time.Now())
-	round := func(ctx context.Context) (time.Time, error) {
+	instances := newMover(env, time.Now())
+	round := func(ctx context.Context, workers *loop.Workers) (time.Time, error) {
 		var err error
 		for some := range slices.Chunk(due(env.Store.Latest()), subnetsPerTransaction) {
 			_, failure := env.Store.Update(ctx, func(tx store.Tx) error {
@@ -35,11 +35,12 @@ func Run(ctx context.Context, env loop.Env) error {
 			})
 			err = errors.Join(err, failure)
 		}
-		again, failure := vms.round(ctx, time.Now())
+		again, failure := instances.round(ctx, time.Now())
+		instances.watchStorage(workers)
 		return again, errors.Join(err, failure)
 	}
 	// subnets need their gateways on a full disk, too
-	return loop.Follow(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Subnets, state.Restores, state.Moves)
+	return loop.Supervise(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Subnets, state.Restores, state.Moves, state.Services)
 }
 
 // due are the ids of the subnets whose rows must change. Their tenants take turns.

@@ -187,7 +187,7 @@ func (g *closure) addInstance(i cluster.Instance) {
 	}
 	g.queue = append(g.queue, func() {
 		for v := range state.Volumes.By(g.r, state.ByInstance, i.ID) {
-			if g.addVolume(v); v.Shared() && i.Node != "" {
+			if g.addVolume(v); v.Shared() && i.Node != "" && g.visit("disk/"+v.ID) {
 				g.disks = append(g.disks, v)
 			}
 		}
@@ -212,10 +212,12 @@ func (g *closure) addGroup(name string) {
 }
 
 func (g *closure) addVolume(v cluster.Volume) {
-	if v.Node != g.from || v.State == cluster.VolumeDeleting || v.State == cluster.VolumeFailed || !g.visit(v.ID) {
+	if v.Node != g.from && !v.CephFiles() || v.State == cluster.VolumeDeleting || v.State == cluster.VolumeFailed || !g.visit(v.ID) {
 		return
 	}
-	g.volumes = append(g.volumes, v)
+	if !v.CephFiles() { // that is not copied, but its users move together
+		g.volumes = append(g.volumes, v)
+	}
 	g.queue = append(g.queue, func() {
 		for _, id := range v.Users() {
 			if i, found := state.PeekInstance(g.r, id); found { // one in a batch follows the volume later

@@ -79,20 +79,20 @@ func (w worker) insist(ctx context.Context, m cluster.Move, node string, step ta
 	}
 }
 
-// displaced reports whether `restart: any-node` has taken an instance of the move off its source.
+// displaced reports whether a failover has taken an instance of the move off its source.
 func displaced(r store.Reader, m cluster.Move) bool {
 	return slices.ContainsFunc(m.Instances, func(id string) bool {
 		i, _ := state.PeekInstance(r, id)
-		return i.Spec.Restart == cluster.RestartAnyNode && i.Node != m.From
+		return (i.Spec.Restart == cluster.RestartAnyNode || state.HasCephFiles(r, id)) && i.Node != m.From
 	})
 }
 
-// stranded reports whether an instance with `restart: any-node` is missing with the move's source.
+// stranded reports whether an instance that would fail over is missing with the move's source.
 // It cannot fail over until the move has ended, so the move must not wait for that node.
 func stranded(r store.Reader, m cluster.Move) bool {
 	return !connected(r, m.From) && slices.ContainsFunc(m.Instances, func(id string) bool {
 		i, _ := state.PeekInstance(r, id)
-		return i.Spec.Restart == cluster.RestartAnyNode && i.Node == m.From && i.State == cluster.Missing
+		return i.Node == m.From && i.State == cluster.Missing && state.FailoverOf(r, i).Possible()
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -62,33 +61,6 @@ type memory struct {
 	flaps     flaps
 }
 
-// command is the latest one that was sent for an instance.
-type command struct {
-	action     action
-	generation uint64
-	node       string
-	sent       time.Time
-	tries      int
-	heard      time.Time // when its node last reacted to it; zero: never
-	lost       bool      // its node did not have it when asked
-}
-
-// reached reports whether a node that sends this report must have received the command.
-func (c command) reached(report payload.InstanceReport) bool {
-	if report.Generation < c.generation {
-		return false
-	}
-	switch c.action {
-	case start:
-		return report.State != cluster.Gone
-	case stop:
-		return report.State != cluster.Scheduled && report.State != cluster.Starting && report.State != cluster.Active
-	case withdraw:
-		return report.State == cluster.Deleting
-	}
-	return true
-}
-
 // surroundings are what the next step of an instance depends on beside the instance itself.
 type surroundings struct {
 	linked      bool          // the scheduler can be reached
@@ -108,11 +80,10 @@ type surroundings struct {
 	tooOld      string        // why its node's version cannot start it
 	restoring   string        // why its data is not ready
 	arriving    bool          // a move has yet to install one of its volumes
+	apart       separation    // from the sharers of its volumes
 	settling    time.Time     // nothing may be placed or started before
 	drained     time.Time     // it may get its service's connections until then
 }
-
-const unansweredTries = 3
 
 // decide says what an instance needs next. It is pure. When it rests, it says until when.
 func decide(i cluster.Instance, m memory, s surroundings, t Timing, now time.Time) decision {
@@ -165,27 +136,6 @@ type decider struct {
 
 func (d decider) mark(state cluster.State, reason string) decision {
 	return decision{action: mark, state: state, reason: reason}
-}
-
-// command sends a command, or waits until it is time to repeat it.
-func (d decider) command(a action, interval time.Duration, what string) decision {
-	if !d.s.linked || d.s.unreachable {
-		return decision{}
-	}
-	last := d.m.last
-	if last.action != a || last.generation != d.i.Generation || last.node != d.i.Node {
-		return decision{action: a}
-	}
-	if due := last.sent.Add(interval * time.Duration(min(last.tries, 6))); d.now.Add(-d.s.behind).Before(due) {
-		return decision{wake: due}
-	}
-	if last.tries >= unansweredTries && a != place && d.i.State != cluster.Starting {
-		reason := fmt.Sprintf("node %s has not answered the command to %s; retrying", d.i.Node, what)
-		if d.i.Reason != reason {
-			return d.mark(d.i.State, reason)
-		}
-	}
-	return decision{action: a}
 }
 
 // pending is for instances without a node. One that still names a node was refused there, and must
@@ -262,57 +212,10 @@ func (d decider) start() decision {
 	if d.now.Before(d.s.settling) {
 		return decision{wake: d.s.settling}
 	}
+	if d.s.apart.reason != "" {
+		return d.rejoin()
+	}
 	return d.tell(start, "start")
-}
-
-// tell sends a command to the instance's node. It resends only after learning that the node never
-// received it. A backend is stopped or deleted only when it is drained.
-func (d decider) tell(a action, what string) decision {
-	if drained := d.drainedAt(); a != start && d.now.Before(drained) {
-		return decision{wake: drained}
-	}
-	last := d.m.last
-	if last.action != a || last.generation != d.i.Generation || last.node != d.i.Node || last.sent.IsZero() || last.lost {
-		return d.command(a, d.t.Answer, what)
-	}
-	return d.await(last, what)
-}
-
-// await waits for the answer to a command. Frames between controller and node keep their order, and
-// are lost only when a process ends, which is noticed. So a silent node is busy, and sending it
-// everything again would make that worse. Instead it is asked once for all its instances: its
-// inventory shows which commands it has.
-func (d decider) await(last command, what string) decision {
-	// early enough to resend a lost command by the time its answer is overdue
-	since, interval := last.sent, d.t.Answer*4/5
-	if last.heard.After(since) {
-		since = last.heard
-	}
-	if d.i.State == cluster.Starting || !last.heard.IsZero() {
-		interval = d.patience(last.action)
-	}
-	due := since.Add(interval)
-	if again := d.s.asked.Add(d.t.Answer * time.Duration(min(max(d.s.asks-1, 1), 6))); d.s.asks > 0 && again.After(due) {
-		due = again
-	}
-	reason := fmt.Sprintf("node %s has not answered the command to %s; still retrying", d.i.Node, what)
-	switch {
-	case !d.s.linked, d.s.unreachable:
-		return decision{}
-	case d.now.Add(-d.s.behind).Before(due):
-		return decision{wake: due}
-	case d.s.asks >= unansweredTries && d.i.State != cluster.Starting && d.i.Reason != reason:
-		return d.mark(d.i.State, reason)
-	}
-	return decision{action: question}
-}
-
-// patience is how long a node may work on a command before it is asked about it.
-func (d decider) patience(a action) time.Duration {
-	if a == stop {
-		return d.t.Answer + time.Duration(d.i.StopGrace())
-	}
-	return d.t.Poll
 }
 
 // running is for instances that should be active. It returns next, unless the instance should stop
@@ -335,6 +238,8 @@ func (d decider) bound(next decision) decision {
 		return next.before(until)
 	case d.i.State.May(cluster.Missing):
 		return d.mark(cluster.Missing, fmt.Sprintf("node %s has been unreachable since %s", d.i.Node, d.s.lost.UTC().Format(time.RFC3339)))
+	case d.i.State == cluster.Pending && d.s.unreachable && !state.PastGrace(d.i):
+		return d.mark(cluster.Pending, state.AwaitsNode(d.i))
 	}
 	return next
 }
@@ -374,7 +279,7 @@ func (d decider) deleting() decision {
 	if d.s.lost.IsZero() || !d.s.linked {
 		return next
 	}
-	reason := fmt.Sprintf("node %s is not connected; the instance is deleted when the node is back", d.i.Node)
+	reason := state.AwaitsNode(d.i)
 	switch until := d.s.lost.Add(d.t.NodeGrace); {
 	case d.now.Before(until):
 		return next.before(until)

@@ -12,6 +12,9 @@ import (
 func newDelete(view store.Reader, node, instance string, generation uint64, keep retention) payload.Delete {
 	command := payload.Delete{Instance: instance, Generation: generation, Listed: true, Disposal: keep.ofInstance(view, node, instance)}
 	for v := range state.Volumes.By(view, state.ByInstance, instance) {
+		if v.CephFiles() {
+			continue // an earlier node may have written to it unreported
+		}
 		if i, _ := state.PeekInstance(view, instance); v.Shared() && i.Node != node {
 			continue // the instance's next node may be creating it
 		}

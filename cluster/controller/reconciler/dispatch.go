@@ -112,6 +112,7 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 		s.ready, s.obstacle = r.readiness(view, i)
 	}
 	if i.State == cluster.Scheduled || i.State == cluster.Starting {
+		s.apart = separationOf(view, i)
 		s.tooOld, _ = tooOld(view, i, i.Node)
 		s.restoring, s.arriving = restoring(view, i), volumesArriving(view, i.ID)
 	}

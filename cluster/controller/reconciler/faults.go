@@ -227,9 +227,17 @@ func (n *node) engineDown(kind cluster.Kind) bool {
 }
 
 // avoidFaults keeps an instance off the nodes that are set aside, unless it can run on only one
-// node.
+// node. It also keeps a user of Ceph off the nodes that are cut off from that.
 func (r *Reconciler) avoidFaults(request *payload.PlacementRequest) {
 	if len(r.setAside) > 0 && request.Node == "" && request.Hostname == "" && request.Beside == "" {
 		request.Avoid = append(request.Avoid, slices.Sorted(maps.Keys(r.setAside))...)
+	}
+	if request.Storage == "" {
+		return
+	}
+	for n := range state.FaultyNodes(r.store.Latest()) {
+		if state.CutOffFromCeph(n) {
+			request.Avoid = append(request.Avoid, n.ID)
+		}
 	}
 }

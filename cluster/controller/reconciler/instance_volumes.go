@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,11 @@ func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 	ran := after.State != before.State && (after.State == cluster.Active || after.State == cluster.Exited)
 	left := before.Node != "" && after.Node == ""
 	found := after.Node != "" && after.Node != before.Node // after a restore
+	if after.State == cluster.Failed && before.State != cluster.Failed {
+		if err := renewTokens(tx, after.ID); err != nil {
+			return err
+		}
+	}
 	if !ran && !left && !found {
 		return nil
 	}
@@ -81,18 +87,20 @@ func keepUsed(tx store.Tx, gone payload.InstanceReport, node string) (err error)
 
 // bindVolumes records the volumes of an instance on the node that was chosen for it; false when one
 // is on another node. Volumes in shared storage stay where they are, and get a token with which the
-// node takes them over.
+// node takes them over, unless it has them for a sharer already.
 func bindVolumes(tx store.Tx, instance, node string) (bool, error) {
 	own := slices.Collect(state.Volumes.By(tx, state.ByInstance, instance))
 	for _, v := range own {
-		if v.Node != "" && v.Node != node {
+		if cmp.Or(v.Node, state.UsersNode(tx, v, instance), node) != node {
 			return false, nil
 		}
 	}
 	for _, v := range own {
 		switch {
-		case v.Shared():
-			v.Token = state.NextToken(v)
+		case v.Shared(): // written in any case, to conflict with an attachment
+			if _, mounted := state.RunningUser(tx, v, instance); !mounted {
+				v.Token = state.NextToken(v)
+			}
 		case v.Node == node && !v.Place.Shared: // a shared one is written, to conflict with ReleaseNode
 			continue
 		default:

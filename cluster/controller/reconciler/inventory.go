@@ -29,6 +29,7 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 	for _, report := range body.Instances {
 		r.report(node, report, came)
 	}
+	r.adoptTokens(node, body.Tokens)
 	if body.Part+1 < body.Parts || len(known.parts) < max(body.Parts, 1) {
 		return
 	}

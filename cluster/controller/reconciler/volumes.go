@@ -100,7 +100,7 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 				continue
 			}
 		case v.Shared():
-			node = r.nodeForShared(view, id)
+			node = r.nodeForShared(view, v)
 		}
 		_, unreachable := r.silence(node)
 		unreachable = unreachable || v.Shared() && node == ""
@@ -230,17 +230,17 @@ func removeVolume(tx store.Tx, v cluster.Volume) error {
 
 // nodeForShared chooses the node that gets the orders for a volume in Ceph: always the same one
 // while it is connected and reaches Ceph; empty when there is none.
-func (r *Reconciler) nodeForShared(view store.Reader, volume string) (chosen string) {
+func (r *Reconciler) nodeForShared(view store.Reader, v cluster.Volume) (chosen string) {
 	var highest uint64
 	for n := range state.Nodes.All(view) {
-		if n.State == cluster.NodeMissing || !slices.Contains(n.Roles, cluster.Compute) || !n.Reaches(cluster.StorageCeph) {
+		if n.State == cluster.NodeMissing || !slices.Contains(n.Roles, cluster.Compute) || !state.Handles(n, v) {
 			continue
 		}
 		if _, unreachable := r.silence(n.ID); unreachable {
 			continue
 		}
 		sum := fnv.New64a()
-		sum.Write([]byte(volume + n.ID))
+		sum.Write([]byte(v.ID + n.ID))
 		if rank := sum.Sum64(); chosen == "" || rank > highest { // rendezvous hashing
 			chosen, highest = n.ID, rank
 		}

@@ -1,7 +1,7 @@
 // Package recovery frees instances and volumes from nodes that are lost for good, and chooses the
 // backups that package restore then puts back, if the operator asks for that. It only changes rows:
 // the reconciler places the instances, and the restore loop fetches the data. Start reading at
-// [Abandon]; [Relocate] applies it to every node of a cluster, and [FailOver] to one VM.
+// [Abandon]; [Relocate] applies it to every node of a cluster, and [FailOver] to one group.
 //
 // With a restore, no instance starts without data that it had. Either the data gets a Restore in
 // the transaction that frees the instance, or the instance stays stopped or failed, and the
@@ -108,7 +108,7 @@ func (l *loss) abandon(ctx context.Context) error {
 			{lostVolumes, (*step).restoreVolume, l.singly},
 		}
 	}
-	for _, p := range phases {
+	for _, p := range slices.Insert(phases, 0, phase{instances, (*step).freeSurvivor, l.inBatches}) {
 		if err := p.run(ctx, p.list(l.db.Latest()), p.change); err != nil {
 			return err
 		}
@@ -270,20 +270,7 @@ func (s *step) freeInstance(id string) error {
 			return err
 		}
 	}
-	switch volume := lostVolume(s.tx, i.ID, s.node); {
-	case state.Ended(i.State) || i.State == cluster.Deleting:
-	case i.Spec.OnExit == cluster.RunOnce: // it may have finished, so its job must not retry it
-		i.Desired = cluster.WantStopped
-		state.Enter(&i, cluster.Stopped, reason, s.now)
-	case i.Desired == cluster.WantActive && volume != "":
-		state.Enter(&i, cluster.Failed, reason+", and volume "+volume+" with it", s.now)
-	case i.Desired == cluster.WantActive:
-		i.Generation++
-		i.Displaced = i.Spec.Restart == cluster.RestartAnyNode
-		state.Enter(&i, cluster.Pending, reason, s.now)
-	default:
-		state.Enter(&i, cluster.Stopped, reason, s.now)
-	}
+	s.reschedule(&i, reason)
 	if err := state.Instances.Put(s.tx, i); err != nil {
 		return err
 	}
@@ -300,6 +287,24 @@ func (s *step) freeInstance(id string) error {
 		err = s.startEmpty(i, data)
 	}
 	return errors.Join(err, state.PutEvent(s.tx, event))
+}
+
+// reschedule sets the state of an instance that has left the node.
+func (s *step) reschedule(i *cluster.Instance, reason string) {
+	switch volume := lostVolume(s.tx, i.ID, s.node); {
+	case state.Ended(i.State) || i.State == cluster.Deleting:
+	case i.Spec.OnExit == cluster.RunOnce: // it may have finished, so its job must not retry it
+		i.Desired = cluster.WantStopped
+		state.Enter(i, cluster.Stopped, reason, s.now)
+	case i.Desired == cluster.WantActive && volume != "":
+		state.Enter(i, cluster.Failed, reason+", and volume "+volume+" with it", s.now)
+	case i.Desired == cluster.WantActive:
+		i.Generation++
+		i.Displaced = i.Spec.Restart == cluster.RestartAnyNode
+		state.Enter(i, cluster.Pending, reason, s.now)
+	default:
+		state.Enter(i, cluster.Stopped, reason, s.now)
+	}
 }
 
 func awaitsCopy(r store.Reader, i cluster.Instance) bool {

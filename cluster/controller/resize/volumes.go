@@ -30,12 +30,12 @@ func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
 	if !v.Growing || v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached {
 		return step, false
 	}
-	var i cluster.Instance
+	i, _ := state.RunningUser(r, v, "")
 	if v.Instance != "" {
-		i, _ = state.Instances.Get(r, v.Instance)
+		i, _ = state.Instances.Get(r, cmp.Or(i.ID, v.Instance))
 	}
 	step.instance, step.generation, step.node = i.ID, i.Generation, v.Node
-	mayRun := i.Node != "" && !state.Ended(i.State)
+	mayRun := state.MayRun(i)
 	switch {
 	case state.VolumeActivities(r, v).Delays(state.OpGrow), state.InstanceActivities(r, i).Delays(state.OpResize):
 		return step, false
@@ -44,7 +44,7 @@ func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
 	case mayRun:
 		step.node = cmp.Or(v.Node, i.Node)
 	case v.Shared():
-		step.node = subject.ChooseNode(r, cluster.FeatureResize, true)
+		step.node = subject.ChooseNode(r, cluster.FeatureResize, []cluster.Volume{v})
 	}
 	return step, true
 }
@@ -77,7 +77,7 @@ func (r resizer) grow(ctx context.Context, step volumeStep) error {
 			Note:    waiting(explain),
 		})
 	case step.made:
-		failure = errors.New("no connected node can reach Ceph and grow disks; see `ciao list nodes` (operator)")
+		failure = errors.New("no connected node can reach Ceph and grow it; see `ciao list nodes` (operator)")
 	}
 	if errors.Is(failure, cluster.ErrNotFound) && !step.made { // it will be created with its new size
 		failure = nil

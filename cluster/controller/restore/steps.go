@@ -97,7 +97,7 @@ func (s *situation) chooseNode(r store.Reader) string {
 	if node != "" {
 		return node
 	}
-	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), slices.ContainsFunc(s.volumes, cluster.Volume.Shared), users...)
+	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), s.volumes, users...)
 }
 
 // homeOfCompanions returns a connected node that stores a companion of the volumes, or "". Volumes

@@ -140,10 +140,13 @@ func locate(r store.Reader, m *member) (node cluster.Node) {
 		node, _ = state.Nodes.Get(r, m.Node)
 	}
 	m.away = node.State == cluster.NodeMissing
-	if fault, _ := state.FaultOf(r, node, m.Instance); fault.FailsOver() {
+	m.failsOver = m.away && state.FailoverOf(r, m.Instance).Possible()
+	fault, _ := state.FaultOf(r, node, m.Instance)
+	m.unjudged = m.unjudged || fault.Cause == cluster.CauseStorage
+	if fault.FailsOver() {
 		// One that was placed there afterwards had no choice, and neither would its successor.
 		m.unjudged = true
-		m.stranded = m.Created.Before(fault.Failover) && (m.leaving() || !m.exitedForGood() && !state.IsPinned(r, m.Instance))
+		m.stranded = m.Created.Before(fault.Failover) && (m.leaving() || !m.exitedForGood() && !state.IsPinned(r, m.Instance) && !state.HasCephFiles(r, m.ID))
 	}
 	return node
 }

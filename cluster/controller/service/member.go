@@ -14,6 +14,7 @@ type member struct {
 	away       bool // its node is not connected, or it is lost because it is stranded
 	stranded   bool // a fault of its node affects it, and another node could take its place
 	unjudged   bool // its node is away or impaired, or its CNCI is away, so failed checks prove nothing
+	failsOver  bool // it is away, and restarts on another node with its volumes in Ceph
 	evacuating bool // it can and must leave its node
 	moving     bool // a move may stop it at any time
 	movable    bool // its node's evacuation may begin a move of it
@@ -78,7 +79,7 @@ func (m *member) protected() bool {
 // that for an instance with data, because an empty copy would answer in its name.
 func (m *member) lostTo(s *cluster.Service) bool {
 	gone := (m.State == cluster.Missing || m.stranded) && !m.stopped() || m.leaving() && m.away
-	return gone && s.Lost() == cluster.ReplaceLost && (s.Spec.OnLost != "" || !m.protected())
+	return gone && !m.failsOver && s.Lost() == cluster.ReplaceLost && (s.Spec.OnLost != "" || !m.protected())
 }
 
 // The value of an instance to its service, from lowest to highest.

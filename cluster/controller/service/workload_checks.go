@@ -16,7 +16,7 @@ func checkWorkload(s cluster.Service) error {
 	problems.AddIf(spec.Drain == cluster.StartFirst && hasLastingVolumes(spec), "workload",
 		"%s has volumes and drain: start-first, but the old and the new instance cannot both have a volume that is not shared; use stop-first", s.Current.Name)
 	problems.AddIf(spec.Restart == cluster.RestartAnyNode && s.Spec.OnLost == cluster.ReplaceLost, "on_lost",
-		"%s has restart: any-node, so a missing instance moves with its disks and needs no replacement; omit on_lost", s.Current.Name)
+		"%s has restart: any-node, so a missing instance moves with its volumes and needs no replacement; omit on_lost", s.Current.Name)
 	pinned := spec.Requirements.Node != "" || spec.Requirements.Hostname != ""
 	problems.AddIf(pinned && spec.Requirements.Spread != "" && s.Spec.Count > 1, "count",
 		"must be at most 1, because workload %s names one node and requirements.spread allows one instance there", s.Current.Name)
@@ -32,7 +32,7 @@ func checkDisksMove(r store.Reader, s cluster.Service) error {
 	for v := range state.Volumes.List(r, s.Tenant) {
 		user, _ := state.PeekInstance(r, v.Instance)
 		own := user.Service == s.ID && v.Place.Number < len(spec.Volumes) && spec.Volumes[v.Place.Number].Volume == ""
-		local := !v.Shared() && (v.Storage != "" || v.Content != "")
+		local := !v.Shared() && !state.Scratch(v) && (v.Storage != "" || v.Content != "")
 		if local && (own || state.NamesVolume(spec, v)) {
 			return fmt.Errorf("%w: workload %s has restart: any-node, but volume %s is not in Ceph; remove `restart`, or move the data to a volume in Ceph",
 				cluster.ErrInvalid, s.Current.Name, state.VolumeName(v))

@@ -182,7 +182,7 @@ func liveOf(r store.Reader, s cluster.Snapshot) (live subject.Live, err error) {
 		live, err = describe(r, s.Tenant, "", id)
 	}
 	if err == nil && live.Node == "" {
-		if live.Node = cmp.Or(s.Node, subject.ChooseNode(r, cluster.FeatureSnapshots, true)); live.Node == "" {
+		if live.Node = cmp.Or(s.Node, subject.ChooseNode(r, cluster.FeatureSnapshots, live.Subject.Volumes)); live.Node == "" {
 			err = errors.New(noCephNode)
 		}
 	}
@@ -244,7 +244,7 @@ func (l runner) erase(ctx context.Context, id string) error {
 	call := loop.Call{Node: s.Node, Request: eraseRequest(s), Note: note(id, erase)}
 	_, err := l.calls.Run(ctx, call)
 	if errors.Is(err, loop.ErrNodeLost) && slices.ContainsFunc(s.Subject.Volumes, cluster.Volume.Shared) {
-		call.Node, call.Patience = subject.ChooseNode(l.env.Store.Latest(), cluster.FeatureSnapshots, true), patience
+		call.Node, call.Patience = subject.ChooseNode(l.env.Store.Latest(), cluster.FeatureSnapshots, s.Subject.Volumes), patience
 		if _, err = l.calls.Run(ctx, call); errors.Is(err, loop.ErrNodeLost) {
 			err = errors.New(noCephNode)
 		}

@@ -22,6 +22,8 @@ type Site struct {
 	SharedPorts bool
 	// Disks is where new disks of VMs are kept; empty is cluster.StorageLocal.
 	Disks cluster.Storage
+	// Filesystems is the same for the volumes of containers and processes.
+	Filesystems cluster.Storage
 	// Volatile says that the store is in memory, so that a restart deletes all volumes.
 	Volatile bool
 	// KeepDeleted is how long deleted data is kept; zero erases it at once.

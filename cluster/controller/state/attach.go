@@ -38,6 +38,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return err
 	}
 	unsuited, taken := checkContent(*v, i.Kind), checkJoin(tx, *v, i, place.Shared)
+	beside := UsersNode(tx, *v, i.ID)
 	switch {
 	case i.Retired:
 		return fmt.Errorf("%w: instance %s is about to be deleted; attach it to %s, which has taken over", cluster.ErrConflict, i.Name, InstanceName(tx, i.Replacement))
@@ -54,6 +55,10 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; attach it when you create an instance (`ciao create instance … --volume`), "+
 			"or ask an operator to run `ciao move --volume`",
 			cluster.ErrConflict, v.Node, i.Name, i.Node)
+	case beside != "" && i.Node != "" && beside != i.Node:
+		return fmt.Errorf("%w: the instances that share it are on node %s, and instance %s belongs to node %s; "+
+			"attach it when you create an instance (`ciao create instance … --volume`), or ask an operator to run `ciao move %[3]s`",
+			cluster.ErrConflict, beside, i.Name, i.Node)
 	case len(own) >= cluster.MaxVolumes(i.Kind):
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
@@ -61,8 +66,9 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return err
 	}
 	v.State, v.Content, v.Reason = cluster.VolumeAttached, cluster.ContentFor(i.Kind), ""
-	s.DecideStorage(v)
+	s.forWorkload(i.Spec).DecideStorage(v)
 	switch {
+	case beside != "": // its other users may start with the present token at any time
 	case v.Shared():
 		v.Token = NextToken(*v)
 	case i.Node != "":
@@ -76,11 +82,8 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 
 // checkContent returns ErrInvalid if instances of a kind cannot use a volume.
 func checkContent(v cluster.Volume, kind cluster.Kind) error {
-	switch needed := cluster.ContentFor(kind); {
-	case v.Content != "" && v.Content != needed:
+	if needed := cluster.ContentFor(kind); v.Content != "" && v.Content != needed {
 		return fmt.Errorf("%w: it is a %s, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Content, kind, needed)
-	case !v.Storage.Keeps(needed):
-		return fmt.Errorf("%w: it is in storage %s, which holds only VM disks, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Storage, kind, needed)
 	}
 	return nil
 }
@@ -189,18 +192,24 @@ func (s Site) volumesOf(r store.Reader, workload cluster.Workload, tenant string
 			return nil, err
 		}
 		if s.pins(v, workload.Spec) {
-			return nil, fmt.Errorf("%w: restart: any-node needs all disks in Ceph, but volumes[%d] would be on a node; "+
+			return nil, fmt.Errorf("%w: restart: any-node needs all volumes in Ceph, but volumes[%d] would be on a node; "+
 				"copy only volumes that are in Ceph, or remove `restart`", cluster.ErrInvalid, k)
 		}
-		s.DecideStorage(&v)
+		s.forWorkload(workload.Spec).DecideStorage(&v)
+		if err := FitImage(r, &v, spec.SizeMiB); err != nil {
+			return nil, err
+		}
 		made = append(made, v)
 	}
 	return made, nil
 }
 
-// DecideStorage chooses where a new disk is kept. Directories are always on nodes.
+// DecideStorage chooses where a new volume is kept, unless it has asked for a storage. An ephemeral
+// file system stays on its node, because a failover creates it anew.
 func (s Site) DecideStorage(v *cluster.Volume) {
-	if v.Storage == "" && v.Content == cluster.ContentDisk && v.Node == "" && !v.Made && s.Disks == cluster.StorageCeph {
-		v.Storage = s.Disks
+	inCeph := v.Content == cluster.ContentDisk && s.Disks == cluster.StorageCeph ||
+		v.Content == cluster.ContentFiles && s.Filesystems == cluster.StorageCeph && !v.Ephemeral
+	if inCeph && v.Storage == "" && v.Node == "" && !v.Made {
+		v.Storage = cluster.StorageCeph
 	}
 }

@@ -19,9 +19,12 @@ var faulty = flag("faulty", func(n cluster.Node) bool { return len(n.Faults) > 0
 func FaultyNodes(r store.Reader) iter.Seq[cluster.Node] { return flagged(r, Nodes, faulty) }
 
 // FaultOf returns the worst fault of a node that affects one of its instances. A broken tunnel
-// affects only the subnets that use it.
+// affects only the subnets that use it, and a fault of the storage only its users.
 func FaultOf(r store.Reader, n cluster.Node, i cluster.Instance) (cluster.Fault, bool) {
 	for _, f := range n.Faults {
+		if f.Cause == cluster.CauseStorage && SharedStorage(r, i.ID) == "" {
+			continue
+		}
 		// A row that is full may omit the tunnel that the subnet uses.
 		if f.Kind == i.Kind || f.Kind == "" && (f.Peer == "" || len(n.Faults) == MaxFaults || HasSubnet(r, f.Peer, i.Subnet)) {
 			return f, true

@@ -79,9 +79,6 @@ func BeginAsImage(r store.Reader, volume *cluster.Volume, scope, ref string) err
 	}
 	content := image.Content()
 	volume.Image, volume.Content = &content, image.Format.VolumeContent()
-	if !volume.Storage.Keeps(volume.Content) {
-		return fmt.Errorf("image %q: %w: as a volume it is a %s, and %s holds only VM disks", ref, cluster.ErrInvalid, volume.Content, volume.Storage)
-	}
 	return Enlarge(volume, mebibytes(max(image.DiskBytes, image.Bytes)), "image "+image.Name)
 }
 

@@ -79,7 +79,7 @@ func MovesWithData(r store.Reader, n cluster.Node, i cluster.Instance) bool {
 		return false
 	}
 	for v := range Volumes.By(r, ByInstance, i.ID) {
-		if AwaitsCopy(v, i) || v.Shared() && Runs(i) && !slices.Contains(n.NotLive, i.ID) {
+		if AwaitsCopy(v, i) || v.Shared() && i.Kind == cluster.KindVM && Runs(i) && !slices.Contains(n.NotLive, i.ID) {
 			return true
 		}
 	}

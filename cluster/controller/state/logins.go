@@ -37,6 +37,9 @@ func Needs(r store.Reader, i cluster.Instance) []cluster.Feature {
 	if SharesVolumes(r, i.ID) { // also those that were attached beside its workload's
 		needs = append(needs, cluster.FeatureSharedVolumes)
 	}
+	if HasCephFiles(r, i.ID) {
+		needs = append(needs, cluster.FeatureCephFiles)
+	}
 	if restore, waits := RestoreOf(r, i); waits && i.Node == "" {
 		needs = append(needs, RestoreFeature(restore.Source))
 	}

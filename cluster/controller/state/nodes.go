@@ -51,10 +51,17 @@ var byPresence = store.Index[cluster.Node]{
 // NodeHas reports whether a node has reported a feature. Like peek, it costs a transaction no
 // operation.
 func NodeHas(r store.Reader, id string, feature cluster.Feature) bool {
+	return slices.Contains(peekNode(r, id).Features, feature)
+}
+
+func peekNode(r store.Reader, id string) cluster.Node {
 	for n := range Nodes.Backward(r, id+"\x00") {
-		return n.ID == id && slices.Contains(n.Features, feature)
+		if n.ID == id {
+			return n
+		}
+		break
 	}
-	return false
+	return cluster.Node{}
 }
 
 // NoOtherNode says why an instance, with those that it must share a node with, cannot leave its
@@ -133,6 +140,14 @@ func unsuitable(r store.Reader, except string, obstacle func(cluster.Node) strin
 // moversWith is an instance and the others that it must share a node with.
 func moversWith(r store.Reader, i cluster.Instance) []cluster.Instance {
 	movers := []cluster.Instance{i}
+	if g := sharingGroupOf(r, i); g != nil && len(g.inCeph) > 0 { // local volumes bind their users
+		for _, other := range slices.Concat(g.instances, g.deleting) {
+			if other.ID != i.ID && (other.Node == i.Node || other.Node == "") {
+				movers = append(movers, other)
+			}
+		}
+		return movers
+	}
 	for other := range Instances.By(r, ByGroup, TogetherKey(i.Tenant, i.Spec.Requirements.Together)) {
 		if other.ID != i.ID && other.Desired != cluster.WantDeleted {
 			movers = append(movers, other)
@@ -144,15 +159,22 @@ func moversWith(r store.Reader, i cluster.Instance) []cluster.Instance {
 // obstacles returns a function that says in a few words why a node cannot take all of the movers.
 // Its answer is empty for a node that can.
 func obstacles(r store.Reader, overcommit cluster.Overcommit, movers []cluster.Instance) func(cluster.Node) string {
+	for _, mover := range movers {
+		if volume := BoundVolume(r, mover.ID); volume != "" {
+			return func(cluster.Node) string { return "without its volume " + volume }
+		}
+	}
+	return placementObstacles(r, overcommit, movers)
+}
+
+// placementObstacles is obstacles without regard to local volumes.
+func placementObstacles(r store.Reader, overcommit cluster.Overcommit, movers []cluster.Instance) func(cluster.Node) string {
 	move := placement.Move{
 		Overcommit: overcommit,
 		Nodes:      Nodes.All(r),
 		Crowded:    func(k int, node string) bool { return Crowded(r, movers[k], node) },
 	}
 	for _, mover := range movers {
-		if volume := BoundVolume(r, mover.ID); volume != "" {
-			return func(cluster.Node) string { return "without its volume " + volume }
-		}
 		request := PlacementRequest(r, mover, Company{})
 		request.Node = mover.Spec.Requirements.Node // volumes that do not bind it move with it
 		move.Requests = append(move.Requests, request)

@@ -24,6 +24,8 @@ type sharingGroup struct {
 	key       string   // least id of its shared volumes; empty if nothing is shared
 	anchors   []anchor // those of the first member come first
 	instances []cluster.Instance
+	deleting  []cluster.Instance // that may still have a shared file system in Ceph mounted
+	inCeph    []cluster.Volume   // its shared file systems in Ceph
 	services  []cluster.Service
 	folded    map[string]bool // ids of instances that are still in a batch
 }
@@ -77,6 +79,9 @@ func (g *sharingGroup) addVolume(v cluster.Volume, shared bool) {
 	}
 	if shared && g.visit("sharers/"+v.ID) {
 		g.key = min(cmp.Or(g.key, v.ID), v.ID)
+		if v.CephFiles() {
+			g.inCeph = append(g.inCeph, v)
+		}
 		g.queue = append(g.queue, func() { g.addSharers(v) })
 	}
 }
@@ -101,7 +106,11 @@ func (g *sharingGroup) addSharers(v cluster.Volume) {
 
 // addInstance adds an instance, whose row is zero while it is in a batch.
 func (g *sharingGroup) addInstance(id string, i cluster.Instance) {
-	if i.Desired == cluster.WantDeleted || !g.visit(id) {
+	if !g.visit(id) {
+		return
+	}
+	if i.Desired == cluster.WantDeleted {
+		g.addDeleting(i)
 		return
 	}
 	for _, m := range MountsOf(g.r, id) {
@@ -113,6 +122,29 @@ func (g *sharingGroup) addInstance(id string, i cluster.Instance) {
 	}
 	g.instances = append(g.instances, i)
 	g.addRequirements("instance "+i.Name, i.Spec.Requirements)
+}
+
+// addDeleting adds an instance that is being deleted. Only its mounts of Ceph still matter.
+func (g *sharingGroup) addDeleting(i cluster.Instance) {
+	mounts := slices.DeleteFunc(MountsOf(g.r, i.ID), func(m Mount) bool { return !m.Volume.CephFiles() || !m.Place.Shared })
+	if i.Node == "" || len(mounts) == 0 {
+		return
+	}
+	g.deleting = append(g.deleting, i)
+	for _, m := range mounts {
+		g.addVolume(m.Volume, true)
+	}
+}
+
+// mounts returns the nodes of the group's shared file systems in Ceph. Unlike other anchors, they
+// last only until the users have left.
+func (g *sharingGroup) mounts() (anchors []anchor) {
+	for _, v := range g.inCeph {
+		if node := UsersNode(g.r, v, ""); node != "" {
+			anchors = append(anchors, anchor{node: node, subject: "volume " + VolumeName(v) + " is used on"})
+		}
+	}
+	return anchors
 }
 
 // addService adds a service by its current revision, whether it has instances yet or not.
@@ -188,7 +220,13 @@ func (g *sharingGroup) home() string {
 	if g.node() != "" || g.key == "" {
 		return g.node()
 	}
+	if mounts := g.mounts(); len(mounts) > 0 {
+		return mounts[0].node
+	}
 	for _, i := range g.instances {
+		if len(g.inCeph) > 0 && i.Node != "" && !tiesGroup(g.r, i) {
+			continue
+		}
 		if node := cmp.Or(i.Node, dataNode(g.r, i)); node != "" {
 			return node
 		}
@@ -210,7 +248,7 @@ func older(a, b cluster.Instance) bool {
 
 // check refuses a group that is tied to two nodes. Where nothing is shared, only data counts.
 func (g *sharingGroup) check() error {
-	anchors := slices.DeleteFunc(slices.Clone(g.anchors), func(a anchor) bool { return g.key == "" && !a.hasData })
+	anchors := slices.DeleteFunc(slices.Concat(g.anchors, g.mounts()), func(a anchor) bool { return g.key == "" && !a.hasData })
 	for _, other := range anchors {
 		if first := anchors[0]; other.node != first.node {
 			return Conflictf("%s node %s and %s node %s, but an instance runs on one node with all its volumes and with everything that shares them; "+

@@ -38,7 +38,10 @@ func GrowVolume(tx store.Tx, v *cluster.Volume, mib int64) error {
 
 // mayHaveDisk reports whether a node has created the volume's disk, or has been told to.
 func mayHaveDisk(v cluster.Volume) bool {
-	return v.Content == cluster.ContentDisk && (v.Made || v.Instance != "" || v.State == cluster.VolumeCreating)
+	if v.CephFiles() && v.Token > 0 { // its image outlives a first start that has failed
+		return true
+	}
+	return (v.Content == cluster.ContentDisk || v.CephFiles()) && (v.Made || v.Instance != "" || v.State == cluster.VolumeCreating)
 }
 
 func checkGrowth(r store.Reader, v cluster.Volume, mib int64) error {
@@ -51,7 +54,7 @@ func checkGrowth(r store.Reader, v cluster.Volume, mib int64) error {
 		return busy
 	case v.State == cluster.VolumeDeleting, v.State == cluster.VolumeFailed, v.State == cluster.VolumeLost:
 		return Conflictf("it is %s, so it cannot grow", v.State)
-	case !mayHaveDisk(v):
+	case !mayHaveDisk(v), v.CephFiles():
 		return nil
 	}
 	i := peek(r, Instances, v.Instance)

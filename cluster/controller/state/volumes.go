@@ -69,7 +69,7 @@ func BoundVolume(r store.Reader, instance string) string {
 // that was once detached may have been mounted writable in between.
 func Reproducible(r store.Reader, v cluster.Volume) bool {
 	neverWritable := v.Place.ReadOnly && !v.Place.Shared && v.LastTarget == "" && v.Revision == 0
-	return v.Ephemeral && neverWritable && v.State == cluster.VolumeAttached && v.Content == cluster.ContentFiles &&
+	return v.Ephemeral && !v.Shared() && neverWritable && v.State == cluster.VolumeAttached && v.Content == cluster.ContentFiles &&
 		v.Image != nil && peek(r, Images, v.Image.ID).State == cluster.ImageActive
 }
 

@@ -127,8 +127,10 @@ func describe(r store.Reader, of cluster.Subject, volumes []cluster.Volume, own 
 	}
 	live.Capture.Options = map[string]cluster.SnapshotOptions{}
 	for _, id := range users {
-		user, _ := state.PeekInstance(r, id) // one in a batch has no node yet
-		live.Node = cmp.Or(live.Node, user.Node)
+		user, _ := state.PeekInstance(r, id)                   // one in a batch has no node yet
+		if user.Kind == cluster.KindVM || state.MayRun(user) { // a stopped container holds no mount
+			live.Node = cmp.Or(live.Node, user.Node)
+		}
 		if user.Spec.Snapshot != nil {
 			live.Capture.Options[id] = *user.Spec.Snapshot
 		}
@@ -191,13 +193,14 @@ func isRequired(n cluster.Node, needs cluster.Requirements) bool {
 	return (needs.Node == "" || needs.Node == n.ID) && (needs.Hostname == "" || cluster.IsHost(needs.Hostname, n.Hostname))
 }
 
-// ChooseNode returns a connected compute node that has a feature and could run the instances, or ""
-// if there is none. It prefers the node with the most disk space left after its volumes. An
-// evacuated node is chosen only for work in Ceph, and only as a last resort.
-func ChooseNode(r store.Reader, feature cluster.Feature, ceph bool, instances ...cluster.Instance) (id string) {
+// ChooseNode returns a connected compute node that has a feature, handles the volumes and could run
+// the instances, or "" if there is none. It prefers the node with the most disk space left after
+// its volumes. An evacuated node is chosen only for work in Ceph, and only as a last resort.
+func ChooseNode(r store.Reader, feature cluster.Feature, volumes []cluster.Volume, instances ...cluster.Instance) (id string) {
+	ceph := slices.ContainsFunc(volumes, cluster.Volume.Shared)
 	var best [2]int64
 	for n := range state.Nodes.All(r) {
-		suits := slices.Contains(n.Roles, cluster.Compute) && slices.Contains(n.Features, feature) && (!ceph || n.Reaches(cluster.StorageCeph))
+		suits := slices.Contains(n.Roles, cluster.Compute) && slices.Contains(n.Features, feature) && state.Handles(n, volumes...)
 		for _, i := range instances {
 			suits = suits && meets(n, i.Spec) && !state.Crowded(r, i, n.ID)
 		}

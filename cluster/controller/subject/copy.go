@@ -151,7 +151,7 @@ func validPart(p cluster.Part) bool {
 	}
 	switch p.Role {
 	case cluster.PartVolume:
-		return p.Volume != "" && (p.Content == cluster.ContentDisk || p.Content == cluster.ContentFiles && p.Storage.Keeps(p.Content))
+		return p.Volume != "" && (p.Content == cluster.ContentDisk || p.Content == cluster.ContentFiles)
 	case cluster.PartRootDisk:
 		return p.Content == cluster.ContentDisk && p.Target == ""
 	case cluster.PartVariables:
@@ -172,6 +172,15 @@ func (c Copy) leastMiB(p cluster.Part) int64 {
 		return max(1, p.SizeMiB, mebibytes(p.DataBytes()))
 	}
 	return max(1, p.SizeMiB)
+}
+
+// leastMiBIn is leastMiB for a given volume. Only in Ceph is the size of a file system a hard
+// limit, which the files of a local one may not have kept.
+func (c Copy) leastMiBIn(v cluster.Volume, p cluster.Part) int64 {
+	if v.Shared() && p.Content == cluster.ContentFiles && p.Storage != cluster.StorageCeph {
+		return max(c.leastMiB(p), min(state.RoomForFiles(p.DataBytes()), cluster.MaxVolumeMiB))
+	}
+	return c.leastMiB(p)
 }
 
 // partOf returns the part that holds a volume of the subject.

@@ -82,17 +82,18 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 	if c.Source.Backup != "" && options.Storage == "" && site.Disks != cluster.StorageCeph {
 		v.Storage = "" // it may come from a cluster with Ceph
 	}
+	if c.Source.Backup != "" && v.Content == cluster.ContentFiles && !ephemeral {
+		v.Storage = cmp.Or(v.Storage, site.Filesystems)
+	}
 	switch {
 	case v.Name != "" && !cluster.ValidName(v.Name):
 		return v, part, invalidName(v.Name)
-	case !v.Storage.Keeps(v.Content):
-		return v, part, fmt.Errorf("%w: storage %s holds only VM disks, and %s has files", cluster.ErrInvalid, v.Storage, c.Title)
 	case c.Source.Backup == "" && v.Shared() == c.local(part):
 		return v, part, fmt.Errorf("%w: %s is in storage %s, and its copy must be there, too", cluster.ErrInvalid, c.Title, cmp.Or(part.Storage, cluster.StorageLocal))
 	case c.local(part):
 		v.Node = c.Node
 	}
-	if err := cmp.Or(state.Enlarge(&v, c.leastMiB(part), c.Title), site.CheckVolume(v)); err != nil {
+	if err := cmp.Or(state.Enlarge(&v, c.leastMiBIn(v, part), c.Title), site.CheckVolume(v)); err != nil {
 		return v, part, err
 	}
 	return v, into(part, v), state.Volumes.Add(tx, v)

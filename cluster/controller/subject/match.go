@@ -145,14 +145,14 @@ func (m *matching) addVolume(v cluster.Volume) error {
 			m.warn("volume %s is not restored, because %s does not hold it", name, c.Title)
 		}
 		return nil
-	case v.Content != "" && v.Content != part.Content, !v.Storage.Keeps(part.Content):
+	case v.Content != "" && v.Content != part.Content:
 		return fmt.Errorf("%w: volume %s cannot hold the %s in %s", cluster.ErrInvalid, name, part.Content, c.Title)
 	case c.Source.Backup == "" && v.Content == "" && v.Storage == "":
 		v.Storage = part.Storage
 	case c.Source.Backup == "" && v.Shared() == c.local(part):
 		return fmt.Errorf("%w: volume %s and %s are in different storages; use `ciao create volume --from`", cluster.ErrInvalid, name, c.Title)
 	}
-	if least := c.leastMiB(part); least > v.SizeMiB {
+	if least := c.leastMiBIn(v, part); least > v.SizeMiB {
 		m.warn("volume %s grows from %d to %d MiB, the full size of its data in %s", name, v.SizeMiB, least, c.Title)
 		v.SizeMiB = least
 	}

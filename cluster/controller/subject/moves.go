@@ -71,9 +71,9 @@ func Disturbed(r store.Reader, capture task.Capture, node string, planned time.T
 	return false
 }
 
-// CheckNotMoved returns a check for a capture on a node. It fails once the data has moved, or a VM
-// with one of the volumes has moved or failed over, because only the VM's own node can pause it for
-// a consistent copy.
+// CheckNotMoved returns a check for a capture on a node. It fails once the data has moved, or a
+// user of one of the volumes has moved or failed over, because only its own node can pause it for a
+// consistent copy.
 func CheckNotMoved(capture task.Capture, node string) func(store.Reader) error {
 	return func(r store.Reader) error {
 		for id, m := range movesOf(r, capture) {
@@ -85,8 +85,11 @@ func CheckNotMoved(capture task.Capture, node string) func(store.Reader) error {
 		}
 		for _, part := range capture.Volumes {
 			v, _ := state.Volumes.Get(r, part.Volume)
-			i, _ := state.PeekInstance(r, v.Instance)
-			if i.Spec.Restart == cluster.RestartAnyNode && i.Node != node && v.Restoring == "" && (i.Displaced || state.Runs(i)) {
+			i, running := state.RunningUser(r, v, "")
+			if !running {
+				i, _ = state.PeekInstance(r, v.Instance)
+			}
+			if (i.Spec.Restart == cluster.RestartAnyNode || v.CephFiles()) && i.Node != node && v.Restoring == "" && (i.Displaced || state.Runs(i)) {
 				return state.Conflictf("instance %s has moved to another node meanwhile; try again", i.Name)
 			}
 		}

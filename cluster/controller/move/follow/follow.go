@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Instance records an instance on a node, where it starts if it should be running. Its volumes in
+// Instance records an instance on a node, where it starts if it should be running. Its disks in
 // Ceph get new tokens, and its volumes without data go with it.
 func Instance(tx store.Tx, i cluster.Instance, node string) (cluster.Instance, error) {
 	now := time.Now().UTC()
@@ -29,6 +29,8 @@ func Instance(tx store.Tx, i cluster.Instance, node string) (cluster.Instance, e
 	err := state.Instances.Put(tx, i)
 	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, i.ID)) {
 		switch {
+		case v.CephFiles(): // it may be mounted, so the node reports its token
+			continue
 		case v.Shared():
 			v.Token = state.NextToken(v)
 		case !v.Made && v.Source == "":

@@ -83,7 +83,7 @@ func (o *outageRows) movedAt(t *testing.T, m *mover, now time.Time) (moved bool,
 
 func TestWhichVMsMove(t *testing.T) {
 	old := slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return f == cluster.FeatureAnyNode })
-	const moves = "restarts on another node with its disks"
+	const moves = "restarts on another node with its volumes"
 	for name, test := range map[string]struct {
 		edit  func(*outageRows)
 		event string

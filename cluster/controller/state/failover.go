@@ -1,0 +1,135 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Hindrance is why an instance would not fail over.
+type Hindrance string
+
+// Hindrances.
+const (
+	// it lacks `restart: any-node`, and is not tied to a service with a file system in Ceph
+	NotAsked       Hindrance = "not-asked"
+	ToldToWait     Hindrance = "wait" // a service has on_lost: wait
+	OnLocalVolume  Hindrance = "local-volume"
+	OnLocalData    Hindrance = "local-data" // a root disk, or VOLUME directories
+	OnRequiredNode Hindrance = "required-node"
+)
+
+// Failover says whether an instance would restart on another node, with its data, if its own died.
+type Failover struct {
+	// Group is the instance, followed by those that must share its node. All or none of them move.
+	Group []cluster.Instance
+	// Wanted says that a member asks for a failover and should be running, despite any Hindrance.
+	Wanted bool
+
+	Hindrance Hindrance // empty if it would fail over
+	Reason    string    // the same as a clause
+	Instance  string    // name of the member that has the hindrance
+	Volume    string    // with OnLocalVolume: its name
+}
+
+// Possible reports whether the group would fail over, given a suitable node.
+func (f Failover) Possible() bool { return f.Hindrance == "" }
+
+// FailoverOf applies the rules of failover to an instance, whatever the state of its node. It adds
+// no operation to a transaction.
+func FailoverOf(r store.Reader, i cluster.Instance) (f Failover) {
+	f.Group = moversWith(r, i)
+	asked := false
+	for _, member := range f.Group {
+		if asksForFailover(r, member) {
+			asked, f.Wanted = true, f.Wanted || shouldRun(r, member)
+		}
+		if f.Possible() {
+			f.check(r, member)
+		}
+	}
+	if f.Possible() && !asked {
+		f.Hindrance, f.Instance, f.Reason = NotAsked, i.Name, "its workload does not have restart: any-node"
+	}
+	return f
+}
+
+// asksForFailover is false for an instance that runs once, which no failover starts again.
+func asksForFailover(r store.Reader, i cluster.Instance) bool {
+	if i.Spec.Restart == cluster.RestartAnyNode {
+		return i.Job == "" && !isOneOff(i)
+	}
+	s, managed := managingService(r, i)
+	return managed && s.Spec.OnLost != cluster.WaitForLost && HasCephFiles(r, i.ID)
+}
+
+// shouldRun includes a container or process that its service is restarting or replacing, because
+// the service cannot go on while the old node has the volumes.
+func shouldRun(r store.Reader, i cluster.Instance) bool {
+	leaving := i.Retired || i.Desired == cluster.WantDeleted
+	if s, managed := managingService(r, i); managed && i.Kind != cluster.KindVM && (leaving || i.Member.Restarting) {
+		return s.Spec.Count > 0
+	}
+	return wantedRunning(i) && !leaving
+}
+
+// Scratch reports whether a volume is a local file system that a failover creates anew.
+func Scratch(v cluster.Volume) bool {
+	return v.Ephemeral && !v.Shared() && v.Content == cluster.ContentFiles && v.Source == ""
+}
+
+// check records the first hindrance of a member.
+func (f *Failover) check(r store.Reader, i cluster.Instance) {
+	hinder := func(h Hindrance, format string, arguments ...any) {
+		if f.Possible() {
+			f.Hindrance, f.Instance, f.Reason = h, i.Name, fmt.Sprintf(format, arguments...)
+		}
+	}
+	for v := range Volumes.By(r, ByInstance, i.ID) {
+		switch {
+		case Scratch(v) && (v.Image == nil || peek(r, Images, v.Image.ID).State == cluster.ImageActive):
+		case !v.Shared() && f.Possible():
+			f.Volume = VolumeName(v)
+			hinder(OnLocalVolume, "volume %s is not in Ceph", f.Volume)
+		case AwaitsCopy(v, i):
+			hinder(OnLocalData, "the new volume %s has yet to get the files of %s", VolumeName(v), i.Name)
+		}
+	}
+	if data := DataOutsideVolumes(i); data != "" {
+		hinder(OnLocalData, "the %s of %s is on its node", data, i.Name)
+	}
+	s, managed := managingService(r, i)
+	switch needs := i.Spec.Requirements; {
+	case needs.Node != "" || needs.Hostname != "":
+		hinder(OnRequiredNode, "instance %s requires its node", i.Name)
+	case i.Spec.Restart == cluster.RestartAnyNode:
+	case i.Kind == cluster.KindVM:
+		hinder(NotAsked, "VM %s does not have restart: any-node", i.Name)
+	case managed && s.Spec.OnLost == cluster.WaitForLost:
+		hinder(ToldToWait, "service %s has on_lost: wait", s.Name)
+	}
+}
+
+// NoTarget says why no other node suits the group; empty if one does. It ignores how full the nodes
+// are, because the group can wait for room.
+func (f Failover) NoTarget(r store.Reader, overcommit cluster.Overcommit) string {
+	starting := slices.DeleteFunc(slices.Clone(f.Group), func(i cluster.Instance) bool {
+		return i.ID != f.Group[0].ID && (i.Spec.OnExit == cluster.RunOnce || !shouldRun(r, i))
+	})
+	switch why, none := unsuitable(r, f.Group[0].Node, placementObstacles(r, overcommit, starting)); {
+	case !none:
+		return ""
+	case why == "":
+		return "there is no other node"
+	default:
+		return "no other node is suitable: " + why
+	}
+}
+
+// CutOffFromCeph reports whether a connected node has mounts that hang because it cannot reach
+// Ceph.
+func CutOffFromCeph(n cluster.Node) bool {
+	return n.State != cluster.NodeMissing && slices.ContainsFunc(n.Faults, func(f cluster.Fault) bool { return f.Cause == cluster.CauseStorage })
+}
