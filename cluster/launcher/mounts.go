@@ -57,6 +57,9 @@ func (l *Launcher) withMountTokens(tokens map[string]uint64) map[string]uint64 {
 func (j *job) prepareVolume(ctx context.Context, v payload.Volume, progress func(step, message string)) (driver.Volume, error) {
 	if isMounted(v) {
 		progress("volume", "mounting volume "+v.Name) // this frees the slot, because Ceph may not answer
+		// The record of a first start would let each restart create a missing image again.
+		used, err := j.launcher.records.used(&j.record)
+		v.Made = v.Made || err != nil || slices.Contains(used, v.ID)
 	}
 	ready, err := j.launcher.makeVolume(ctx, v, func(message string) { progress("pull", message) })
 	if err == nil && isMounted(v) {
@@ -81,13 +84,28 @@ func (l *Launcher) mountVolume(ctx context.Context, v payload.Volume, user strin
 
 // releaseVolumes flushes the file systems that are mounted for a user, and unmounts those that no
 // other user has.
-func (l *Launcher) releaseVolumes(ctx context.Context, user string) error {
+func (l *Launcher) releaseVolumes(ctx context.Context, user string) (lost error) {
 	for _, m := range l.mountsOf(user) {
 		if err := l.mounter().Unmount(ctx, m.ID, user); err != nil {
-			return cluster.WithCause(fmt.Errorf("flush volume %s to Ceph: %w", m.ID, err), cluster.CauseStorage)
+			if lost = cluster.WithCause(fmt.Errorf("flush volume %s to Ceph: %w", m.ID, err), cluster.CauseStorage); !errors.Is(err, storage.ErrWritesLost) {
+				break
+			}
 		}
 	}
-	return nil
+	return lost
+}
+
+// look returns the carrier's status, and releases the volumes of one that has ended. A run whose
+// last writes were lost counts as interrupted, whatever its exit code.
+func (j *job) look(ctx context.Context) (driver.Status, error) {
+	status, err := j.driver.Status(ctx, j.record.ID)
+	if err != nil || status.Condition == driver.Running || j.prepared {
+		return status, err
+	}
+	if err = j.launcher.releaseVolumes(ctx, j.record.ID); errors.Is(err, storage.ErrWritesLost) {
+		status.Interrupted, status.Reason, err = true, "a volume in Ceph had I/O errors", nil
+	}
+	return status, err
 }
 
 // releaseAbandoned releases the mounts of the tasks and copies of an earlier launcher.

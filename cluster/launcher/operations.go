@@ -103,10 +103,7 @@ func (j *job) run(ctx context.Context, limit time.Duration) (driver.Status, erro
 func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 	switch j.operation {
 	case look:
-		status, err = j.driver.Status(ctx, j.record.ID)
-		if err == nil && status.Condition != driver.Running && !j.prepared {
-			err = j.launcher.releaseVolumes(ctx, j.record.ID)
-		}
+		status, err = j.look(ctx)
 	case connect:
 		return status, j.connect(ctx)
 	case create:

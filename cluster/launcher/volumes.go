@@ -213,8 +213,8 @@ func (o *owner) spareVolumes(d payload.Delete) {
 }
 
 // dropVolumes removes volumes that were made for an instance that never ran with them. Another node
-// may get the instance and make them again. Shared volumes stay, because another instance may
-// get them at any moment.
+// may get the instance and make them again. Shared volumes and file systems in Ceph stay, because
+// another instance may get them at any moment.
 func (j *job) dropVolumes(ctx context.Context) error {
 	used, err := j.launcher.records.used(&j.record)
 	if err != nil {
@@ -222,7 +222,7 @@ func (j *job) dropVolumes(ctx context.Context) error {
 	}
 	for _, v := range j.record.Volumes {
 		keeper, err := j.launcher.keeperOf(v)
-		if v.Made || v.Shared || slices.Contains(used, v.ID) || err != nil {
+		if v.Made || v.Shared || isMounted(v) || slices.Contains(used, v.ID) || err != nil {
 			continue
 		}
 		err = j.fence(ctx, v, func() (bool, error) { return false, nil })

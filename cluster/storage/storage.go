@@ -6,6 +6,7 @@ package storage
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -104,7 +105,7 @@ type Mounter interface {
 	Mount(ctx context.Context, id string, token uint64, user string) (Place, error)
 
 	// Unmount flushes a volume, and unmounts it if no other user remains. It does nothing unless
-	// the user has the volume.
+	// the user has the volume. After [ErrWritesLost], the user no longer has it.
 	Unmount(ctx context.Context, id, user string) error
 
 	// Mounts lists the mounted volumes without blocking.
@@ -116,6 +117,9 @@ type Mounter interface {
 	// Writable returns cluster.ErrNoCapacity if the storage blocks writes because it is full.
 	Writable(ctx context.Context) error
 }
+
+// ErrWritesLost means that a file system could not be flushed, as in a power failure.
+var ErrWritesLost = fmt.Errorf("%w: I/O errors have discarded the writes that were not synced", cluster.ErrUnavailable)
 
 // Mount is the condition of a mounted volume.
 type Mount struct {

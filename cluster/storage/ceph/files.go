@@ -28,7 +28,7 @@ func (d *Driver) briefly(ctx context.Context, image string, readOnly bool, use f
 
 // markFileSystem allows nodes to mount an image.
 func (d *Driver) markFileSystem(ctx context.Context, blank image, mib int64) error {
-	// A loop device writes zeros by punching holes, which older versions of QEMU turn into discards.
+	// A loop device writes zeros by punching holes, which QEMU before 8.0 turns into discards.
 	// By default librbd ignores small discards, and the old data would reappear in files.
 	_, err := d.rbd(ctx, "image-meta", "set", d.spec(blank.name), "conf_rbd_skip_partial_discard", "false")
 	if err == nil {

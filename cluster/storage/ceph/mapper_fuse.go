@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"syscall"
@@ -47,7 +48,7 @@ func daemonOf(m mapping) pidfd.ID {
 }
 
 func (fuseMapper) attach(ctx context.Context, d *Driver, m mapping, image string, readOnly bool) (*os.File, error) {
-	if err := os.WriteFile(m.path(exportFile), nil, 0o600); err != nil {
+	if err := cmp.Or(checkMemory(d.root), os.WriteFile(m.path(exportFile), nil, 0o600)); err != nil {
 		return nil, err
 	}
 	key, err := d.key.File()
@@ -69,6 +70,18 @@ func (fuseMapper) attach(ctx context.Context, d *Driver, m mapping, image string
 		return nil, fmt.Errorf("%w: set up a loop device: %w", cluster.ErrUnavailable, err)
 	}
 	return device, nil
+}
+
+// checkMemory keeps a node's daemons, which no instance's limit covers, within a quarter of the
+// machine's memory.
+func checkMemory(root string) error {
+	const daemonBytes = 32 << 20
+	var machine unix.Sysinfo_t
+	daemons, _ := filepath.Glob(filepath.Join(root, "*", daemonFile)) // the pattern is well formed
+	if unix.Sysinfo(&machine) == nil && uint64(len(daemons))*daemonBytes >= uint64(machine.Totalram)*uint64(machine.Unit)/4 {
+		return fmt.Errorf("%w: the node has no memory to mount more volumes from Ceph; ask an operator to install its kernel module rbd", cluster.ErrNoCapacity)
+	}
+	return nil
 }
 
 // startDaemon returns when the image is exported.

@@ -184,14 +184,17 @@ func (d *Driver) unmount(ctx context.Context, id, user string) error {
 	if !slices.Contains(m.Users, user) {
 		return nil
 	}
-	var unflushed error
+	var lost error
 	if d.mapping(id).mounted() {
-		if unflushed = d.mapping(id).sync(ctx); unflushed != nil && !isIOError(unflushed) {
-			return unflushed
+		switch err := d.mapping(id).sync(ctx); {
+		case m.broken || isIOError(err):
+			lost = storage.ErrWritesLost
+		case err != nil:
+			return err
 		}
 	}
 	if len(m.Users) > 1 {
-		return d.setUsers(ctx, id, m, without(m.Users, user))
+		return cmp.Or(d.setUsers(ctx, id, m, without(m.Users, user)), lost)
 	}
 	d.mu.Lock()
 	d.mounted[id].closing = time.Now()
@@ -199,7 +202,7 @@ func (d *Driver) unmount(ctx context.Context, id, user string) error {
 	if err := d.mapping(id).remove(ctx); err != nil {
 		return err
 	}
-	if unflushed == nil && !m.broken {
+	if lost == nil {
 		ctx, cancel := context.WithTimeout(ctx, releaseLimit)
 		defer cancel()
 		_ = d.forgetHolders(ctx, id, m.Token) // or the next node blocklists them
@@ -207,7 +210,7 @@ func (d *Driver) unmount(ctx context.Context, id, user string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.mounted, id)
-	return nil
+	return lost
 }
 
 // Flush writes a volume's cached changes to Ceph, if it is mounted.

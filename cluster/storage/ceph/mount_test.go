@@ -106,7 +106,9 @@ func testTakeover(t *testing.T, _ cephtest.Cluster, old *node) {
 	}
 	require.NoError(t, writeSynced(beside, "note", []byte("it has its own client")))
 	old.refuses(id, 1, cluster.ErrUnavailable)
-	old.leave(id, "old")
+	if err := old.Unmount(t.Context(), id, "old"); !errors.Is(err, storage.ErrWritesLost) {
+		t.Errorf("the old node unmounts it: %v, want lost writes", err)
+	}
 	old.refuses(id, 1, cluster.ErrConflict)
 	next.leave(id, "next")
 	require.NoError(t, old.briefly(t.Context(), id, true, func(_ mapping, device string) error { return system(t.Context(), "e2fsck", "-fn", device) }))
