@@ -44,6 +44,7 @@ type world struct {
 	maxEvents int
 	lone      []netip.Addr
 	disks     cluster.Storage
+	files     cluster.Storage
 	// published ports are ports of the machines
 	sharedPorts bool
 	services    bool        // their loop runs; without it, tests write their rows
@@ -93,7 +94,7 @@ func (w *world) open(backend store.Backend) {
 	}
 	w.db = db
 	meter, address := &state.Meter{}, "controller:8889"
-	config := Config{Store: db, Meter: meter, Address: address, Disks: w.disks, Authority: w.authority, SharedPorts: w.sharedPorts}
+	config := Config{Store: db, Meter: meter, Address: address, Disks: w.disks, Filesystems: w.files, Authority: w.authority, SharedPorts: w.sharedPorts}
 	lead := reconciler.Config{Store: db, Meter: meter, Address: address, Timing: w.timing, Authority: w.authority, MaxEvents: w.maxEvents, Lone: w.lone, SharedPorts: w.sharedPorts}
 	if w.revokedFile != "" {
 		list, err := certs.WatchRevocations(w.revokedFile, w.authority.Certificate, slog.New(slog.DiscardHandler))

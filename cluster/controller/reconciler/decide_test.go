@@ -64,7 +64,7 @@ func TestDecide(t *testing.T) {
 		{name: "no room for long", i: instance(cluster.Pending, active, ""), m: memory{waiting: ago(30 * time.Second), refusal: "full", refusedAt: now}, s: up, action: mark, state: cluster.Failed, reason: "full"},
 		{name: "stop before it has a node", i: instance(cluster.Pending, stopped, ""), s: up, action: mark, state: cluster.Stopped},
 		{name: "refused by its node", i: instance(cluster.Pending, active, node), s: up, action: withdraw},
-		{name: "refused by a node that is lost", i: instance(cluster.Pending, active, node), s: longLost},
+		{name: "refused by a node that is lost", i: instance(cluster.Pending, active, node), s: longLost, action: mark, state: cluster.Pending},
 
 		{name: "network ready", i: instance(cluster.Scheduled, active, node), m: memory{isolated: now}, s: ready, action: start},
 		{name: "network not ready", i: instance(cluster.Scheduled, active, node), m: memory{isolated: ago(time.Second)}, s: up, wake: in(59 * time.Second)},

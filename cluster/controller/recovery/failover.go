@@ -27,15 +27,17 @@ func MayFailOver(r store.Reader, i cluster.Instance) bool {
 // leave. It ignores how full the other nodes are, because the instance can wait for room.
 func Obstacle(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) string {
 	f := state.FailoverOf(r, i)
-	switch {
+	switch work := busy(r, f.Group); {
 	case state.MostNodesMissing(r):
 		return "more than half of the nodes are missing"
 	case state.Restored(r):
 		return "the restored store is not settled"
+	case work != "":
+		return work
 	case !state.NodeHas(r, i.Node, cluster.FeatureAnyNode):
 		return "the version of its node is too old to be fenced safely"
 	}
-	return cmp.Or(f.Reason, busy(r, f.Group), f.NoTarget(r, overcommit))
+	return cmp.Or(f.Reason, f.NoTarget(r, overcommit))
 }
 
 // busy names work on a group's data that must end before a failover; empty if there is none.

@@ -1,0 +1,196 @@
+package controller
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/move"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func withVolume(v cluster.VolumeSpec) func(*cluster.WorkloadSpec) {
+	return func(s *cluster.WorkloadSpec) { s.Volumes = append(s.Volumes, v) }
+}
+
+// shop starts the services db and app, which share v1, and returns db's instance.
+func (w cephWorld) shop(editApp func(*cluster.WorkloadSpec)) cluster.Instance {
+	w.t.Helper()
+	w.applyUsers(user{name: "db", count: 1, volumes: "v1+"}, user{name: "app", count: 1, volumes: "v1+", edit: editApp})
+	return w.instance("db-1")
+}
+
+func TestServiceFailsOverWithItsSharers(t *testing.T) {
+	for name, lost := range map[string]bool{"by itself": false, "marked as lost": true} {
+		t.Run(name, func(t *testing.T) {
+			inCephWorld(t, func(w cephWorld) {
+				db := w.shop(withVolume(cluster.VolumeSpec{SizeMiB: 1, Target: "/scratch", Ephemeral: true}))
+				const guests = 30 // more than one transaction releases
+				require.NoError(t, w.createSharers("guest", guests, "v1+"))
+				w.untilState(cluster.Active, 2+guests)
+				w.stopAndWait("guest-1")
+				died := time.Now()
+				if w.fake.disconnect(db.Node); lost {
+					w.untilNode(db.Node, cluster.NodeMissing)
+					w.evacuate(db.Node, true)
+				}
+				w.untilMoved(db)
+				w.untilState(cluster.Active, 1+guests)
+				if took := time.Since(died); took > 35*time.Second {
+					t.Errorf("the failover took %s", took)
+				}
+				if i := w.instance("guest-1"); i.State != cluster.Stopped || i.Node != "" {
+					t.Errorf("the stopped sharer is %s on node %q", i.State, i.Node)
+				}
+				if w.eventsSaying("FailedOver", "/scratch is created anew") != 1 {
+					t.Error("no event tells of the ephemeral volume")
+				}
+			})
+		})
+	}
+}
+
+func TestOneSharerKeepsItsGroupOnAMissingNode(t *testing.T) {
+	for want, hinder := range map[string]func(cephWorld){
+		"volume app-1-near is not in Ceph": func(w cephWorld) {
+			w.shop(withVolume(cluster.VolumeSpec{SizeMiB: 1, Target: "/near", Storage: cluster.StorageLocal}))
+		},
+		"the VOLUME data of app-1": func(w cephWorld) { w.reportImageVolumes("app-1", cluster.HasImageVolumes) },
+		"service app has on_lost: wait": func(w cephWorld) {
+			request := w.requestOf(user{name: "app", count: 1, volumes: "v1+"})
+			request.Spec.OnLost = cluster.WaitForLost
+			w.write(func(tx store.Tx) error { return second(service.Put(tx, w.c.site, request)) })
+		},
+		"v2 has yet to get the files of guest": func(w cephWorld) {
+			require.NoError(w.t, w.createSharers("guest", 1, "v1+"))
+			w.untilState(cluster.Active, 3)
+			w.stopAndWait("guest")
+			require.NoError(w.t, second(w.c.AttachVolume(w.ctx, w.tenant.ID, "v2", "guest", cluster.VolumePlace{Target: "/new"})))
+		},
+		"no other node is suitable": func(w cephWorld) {
+			for _, node := range w.fake.order {
+				w.install(node, cluster.FeatureCephFiles)
+			}
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			inCephWorld(t, func(w cephWorld) {
+				db := w.shop(nil)
+				hinder(w)
+				w.fake.disconnect(db.Node)
+				time.Sleep(2 * time.Minute)
+				if now := w.instance("db-1"); now.Node != db.Node || w.eventsSaying("FailoverBlocked", want) == 0 {
+					t.Errorf("db-1 is %s; %d events", now.State, w.hasEvent("FailoverBlocked"))
+				}
+			})
+		})
+	}
+}
+
+func TestEvacuationLeavesAllSharersOrNone(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		db := w.shop(nil)
+		w.evacuateWithData(db.Node)
+		db = w.untilMoved(db)
+		if w.untilServing(2, ""); state.Moves.Len(w.db.Latest()) > 0 {
+			t.Error("volumes in Ceph have needed a move")
+		}
+		w.reportImageVolumes("app-1", cluster.HasImageVolumes)
+		w.evacuate(db.Node, false)
+		time.Sleep(time.Minute)
+		if now := w.instance("db-1"); !state.Runs(now) || now.Generation != db.Generation {
+			t.Errorf("db-1 is %s, although its sharer stays", now.State)
+		}
+		m, err := move.Preview(w.db.Latest(), w.c.overcommit, move.Request{Instance: db.ID})
+		if err != nil || len(m.Instances) != 2 || len(m.Volumes) != 0 {
+			t.Errorf("a move would take the instances %v and copy the volumes %v: %v", m.Instances, m.Volumes, err)
+		}
+	})
+}
+
+func TestOnlyANodeThatAloneIsCutOffFromCephLosesItsInstances(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		db := w.shop(nil)
+		w.reach(false, w.fake.order...)
+		w.notice(db.Node) // the others still claim to reach Ceph
+		time.Sleep(2 * time.Minute)
+		w.reach(true, w.fake.order...)
+		time.Sleep(time.Minute) // its mounts are slow to recover
+		if w.told("FailedOver") || w.hasEvent("NodeSetAside") > 0 || w.hasEvent("NodeFault") == 0 {
+			w.t.Fatal("an outage of all Ceph must be reported, and move nothing")
+		}
+		w.reach(false, db.Node)
+		w.untilMoved(db)
+		if time.Sleep(time.Second); len(w.copiesOf(db.ID)) != 1 {
+			t.Error("the old copy is not deleted")
+		}
+	})
+}
+
+func TestStoppedSharerFollowsItsGroup(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		require.NoError(t, w.createSharers("guest", 1, "v1+"))
+		w.untilState(cluster.Active, 1)
+		w.stopAndWait("guest")
+		guest := w.instance("guest")
+		w.fake.disconnect(guest.Node)
+		time.Sleep(time.Minute)
+		db := w.shop(nil)
+		w.fake.reconnect(guest.Node)
+		w.untilNode(guest.Node, cluster.NodeReady)
+		require.NoError(t, second(w.c.StartInstance(w.ctx, w.tenant.ID, "guest")))
+		if now := w.untilMoved(guest); now.Node != db.Node {
+			t.Errorf("it runs on node %s, and its sharers on %s", now.Node, db.Node)
+		}
+	})
+}
+
+func TestRestoredStoreLearnsTheTokenOfAFailover(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		db := w.shop(nil)
+		backup := w.backUp()
+		w.fake.disconnect(db.Node)
+		moved := w.untilMoved(db)
+		w.fake.reconnect(db.Node)
+		time.Sleep(time.Minute)
+		w.restore(backup)
+		time.Sleep(time.Minute)
+		w.settle()
+		require.NoError(t, w.createSharers("guest", 1, "v1+"))
+		w.untilState(cluster.Active, 3)
+		if now := w.instance("db-1"); now.Node != moved.Node || now.Generation != moved.Generation {
+			t.Errorf("db-1 was restarted: %+v", now)
+		}
+	})
+}
+
+func TestAnyNodeContainerGetsItsVolumesInCeph(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		w.files = ""
+		w.restart()
+		spec := containerSpec()
+		spec.Restart, spec.Volumes = cluster.RestartAnyNode, []cluster.VolumeSpec{{SizeMiB: 1, Target: "/data"}}
+		w.containers(spec, "box")
+		box := w.instance("box")
+		w.fake.disconnect(box.Node)
+		w.untilMoved(box)
+	})
+}
+
+func TestVolumeInCephHoldsItsUnpackedImage(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		w.write(func(tx store.Tx) error {
+			files := activeImage(w.tenant.ID)
+			files.Name, files.Format, files.Bytes, files.DiskBytes, files.UnpackedBytes = "files", cluster.FormatTar, 1<<20, 0, 8<<20
+			return state.Images.Add(tx, files)
+		})
+		if v, err := w.c.CreateVolume(w.ctx, w.tenant.ID, VolumeRequest{Image: "files"}); err != nil || !v.CephFiles() || v.SizeMiB != 10 {
+			t.Errorf("got %+v, %v", v, err)
+		}
+		_, err := w.c.CreateVolume(w.ctx, w.tenant.ID, VolumeRequest{Image: "files", SizeMiB: 2})
+		w.refused("a smaller one", err, cluster.ErrInvalid, "has 8 MiB")
+	})
+}
