@@ -61,6 +61,7 @@ var least = map[string]Level{
 
 	// Search and usage history
 	"get-summary":          Viewer,
+	"get-survival":         Viewer,
 	"get-status":           Viewer,
 	"get-history":          Viewer,
 	"get-instance-history": Viewer,

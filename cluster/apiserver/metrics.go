@@ -61,8 +61,10 @@ func (s *Server) reportNodes(r metrics.Report, nodes []cluster.Node) {
 		sample, found := s.config.Controller.NodeStatistics(n.ID)
 		for of, uses := range map[string]map[string]cluster.DataUse{"volumes": sample.Space.Volumes, "instances": sample.Space.Instances} {
 			var sum int64
-			for _, use := range uses {
-				sum += use.UsedMiB
+			for id, use := range uses {
+				if !s.inCeph(id) {
+					sum += use.UsedMiB
+				}
 			}
 			if sum > 0 && n.State != cluster.NodeMissing {
 				data(float64(sum<<20), n.ID, n.Hostname, of)

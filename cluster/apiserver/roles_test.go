@@ -36,7 +36,7 @@ var expected = map[string]string{
 	"authenticated": `GET /caller, POST /caller/renew, DELETE /caller/session, PUT /caller/password, GET /tenants, POST /names,
 		POST /caller/second-factor, POST /caller/second-factor/enrolments, POST /caller/second-factor/recovery-codes, POST /caller/second-factor/disable`,
 	"viewer": `GET /instances, GET /instances/{}, GET /instances/{}/traces, GET /instances/{}/history,
-		GET /instances/{}/explanation, GET /volume-defaults,
+		GET /instances/{}/explanation, GET /volume-defaults, GET /survival,
 		GET /snapshots, GET /snapshots/{}, GET /restores, GET /restores/{}, GET /moves, GET /moves/{},
 		GET /usage, GET /summary, GET /status, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
 		GET /repositories, GET /repositories/{}, GET /backups, GET /backups/{},

@@ -73,9 +73,12 @@ type Config struct {
 	Admit func(*x509.Certificate) error
 	// how often running requests are checked again; one ends within twice that time; 0 is 2 s
 	JudgeAgain time.Duration
-	Version    string // of the program, for the OpenAPI document
-	Logger     *slog.Logger
-	Settings   api.SharedSettings // for machines that join
+	// as in survival.Settings
+	NodeGrace time.Duration
+	LoneNode  string
+	Version   string // of the program, for the OpenAPI document
+	Logger    *slog.Logger
+	Settings  api.SharedSettings // for machines that join
 	// returns an error while the store or its disk is full; may be nil
 	Full func() error
 	// store.DB.Size; may be nil
@@ -294,6 +297,7 @@ func (s *Server) register(to audiences) {
 	s.registerEvents(to)
 	s.registerHistory(to)
 	s.registerStatus(to)
+	s.registerSurvival(to)
 	s.registerChannels(to)
 	s.registerAudit(to)
 	s.registerWatch(to)

@@ -26,7 +26,8 @@ func (s *Server) registerStatus(to audiences) {
 
 // survey looks at the newest rows.
 func (s *Server) survey() survey.Survey {
-	return survey.Survey{Store: s.config.Controller.View(), Now: time.Now(), Vault: s.config.Secrets, Overcommit: s.config.Controller.Overcommit()}
+	cases := s.config.Controller
+	return survey.Survey{Store: cases.View(), Now: time.Now(), Vault: s.config.Secrets, Overcommit: cases.Overcommit(), Space: cases.Space}
 }
 
 // status fails if the store does not answer, because old rows could report that all is well.

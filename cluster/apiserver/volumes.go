@@ -95,7 +95,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		Content:     v.Content,
 		Storage:     storageOf(v),
 		SizeMiB:     v.SizeMiB,
-		UsedMiB:     s.config.Controller.Space(v.Node).Volumes[v.ID].UsedMiB,
+		UsedMiB:     s.survey().UsedMiB(v),
 		Growing:     v.Growing,
 		NoBackup:    v.NoBackup,
 		Image:       image,
@@ -118,6 +118,12 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		BackedUp:  s.config.Backups.BackedUp(v),
 		Attention: s.survey().Volume(v),
 	}
+}
+
+// inCeph reports whether an id is that of a volume which takes no space on a node.
+func (s *Server) inCeph(id string) bool {
+	v := state.Volumes.Peek(s.config.Controller.View(), id)
+	return v != nil && v.Shared()
 }
 
 func sharersOf(v cluster.Volume) *[]api.VolumeMount {

@@ -42,6 +42,11 @@ func TestApplyVolumes(t *testing.T) {
 	works(t, "apply", "-f", file(t, withVolumes), "--wait")
 	expect(changes(t, "-f", file(t, strings.ReplaceAll(withVolumes, "8", "7"))))
 	refuses(t, 2, []string{"apply", "-f", file(t, "volumes: [{name: a, size_mib: 1, storage: ceph}]")}, "line 1", "has no Ceph")
+	for _, shown := range [][]string{{"show", "project", "shop"}, {"show", "service", "db"}, {"show", "instance", "db-1"}} {
+		if out := works(t, shown...); !strings.Contains(out, "is lost for good: volume data, volume db-1-c, volume mine") {
+			t.Errorf("%v does not say what the death of the node would cost:\n%s", shown, out)
+		}
+	}
 	elsewhere := ciao(t, "apply", "-f", file(t, strings.Replace(withVolumes, "size_mib: 8", "size_mib: 8, storage: ceph", 1)))
 	if elsewhere.code != 0 || strings.Count(elsewhere.err, "`ciao move --volume data --storage ceph`") != 1 {
 		t.Errorf("another storage: exit code %d, and %q", elsewhere.code, elsewhere.err)

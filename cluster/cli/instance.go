@@ -21,8 +21,9 @@ import (
 )
 
 var instances = noun[api.Instance]{
-	Noun:    nouns.Instances,
-	example: "web-1",
+	Noun:     nouns.Instances,
+	example:  "web-1",
+	survival: func(i api.Instance) client.SurvivalFilter { return client.SurvivalFilter{Instance: i.ID} },
 }
 
 // instanceWide are the columns of -o wide.

@@ -139,6 +139,8 @@ type noun[T any] struct {
 	listUsage        string
 	removeUsage      string
 	removeAsOperator bool
+
+	survival func(T) client.SurvivalFilter // if set, show says what the death of a node would cost
 }
 
 type column[T any] = terminal.Column[T]
@@ -275,7 +277,10 @@ func (n noun[T]) showCommand(s *session) *cli.Command {
 		if len(items) == 0 {
 			return problem
 		}
-		return also(terminal.ShowAll(streams.Out, s.output, items, columns), problem)
+		if err := terminal.ShowAll(streams.Out, s.output, items, columns); err != nil {
+			return also(err, problem)
+		}
+		return also(n.showSurvival(ctx, s, c, streams.Out, items), problem)
 	})))
 }
 

@@ -20,12 +20,14 @@ var services = noun[api.Service]{
 	Noun:      nouns.Services,
 	example:   "web",
 	listUsage: "List services and the progress of their updates",
+	survival:  func(s api.Service) client.SurvivalFilter { return client.SurvivalFilter{Service: s.ID} },
 }
 
 var projects = noun[nouns.Project]{
 	Noun:      nouns.Projects,
 	example:   "shop",
 	listUsage: "List the projects of services, jobs and volumes",
+	survival:  func(p nouns.Project) client.SurvivalFilter { return client.SurvivalFilter{Project: p.Name} },
 }
 
 func forceFlag(into *bool) cli.Flag {

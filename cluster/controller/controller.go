@@ -154,6 +154,7 @@ func (c *Controller) Receive(ctx context.Context, f ssntp.Frame) {
 	switch f.Operand {
 	case ssntp.Statistics:
 		err = payload.Handle(f.Payload, func(body payload.Statistics) {
+			c.keepUnmounted(f.Source.String(), &body.Sample.Space)
 			c.samples.put(f.Source.String(), body.Sample)
 			c.recordUsage(f.Source.String(), body.Sample.Instances)
 			c.correctSizes(ctx, f.Source.String(), body.Sample.Space)

@@ -275,5 +275,5 @@ func faultText(f cluster.Fault) string {
 
 // lostNodeAdvice tells an operator how to give up a disconnected node, and what that costs.
 func lostNodeAdvice(node string) string {
-	return fmt.Sprintf("if it will not return, power it off and run `ciao evacuate --lost --restore %s`, which loses all writes since the last backups", node)
+	return fmt.Sprintf("if it will not return, power it off and run `ciao evacuate --lost --restore %s`, which loses all writes to its local data since the last backups", node)
 }

@@ -146,3 +146,20 @@ func TestHistoryCountsOnlyANodesOwnInstances(t *testing.T) {
 		}
 	})
 }
+
+func TestUsageOfAnUnmountedVolumeInCephIsKept(t *testing.T) {
+	inStore(t, func(w *world) {
+		putRows(w, state.Instances.Table, cluster.Instance{ID: "db", Tenant: "red", Node: "n", State: cluster.Exited})
+		full := map[string]cluster.DataUse{}
+		for id, instance := range map[string]string{"unmounted": "db", "emptied": "db", "detached": ""} {
+			putRows(w, state.Volumes.Table, cluster.Volume{ID: id, Tenant: "red", Instance: instance, Storage: cluster.StorageCeph, Content: cluster.ContentFiles})
+			full[id] = cluster.DataUse{UsedMiB: 9}
+		}
+		w.c.samples.put("n", cluster.NodeStatistics{Space: cluster.Space{Volumes: full}})
+		got := map[string]cluster.DataUse{"emptied": {UsedMiB: 1}}
+		w.c.keepUnmounted("n", &cluster.Space{Volumes: got})
+		if len(got) != 2 || got["unmounted"].UsedMiB != 9 || got["emptied"].UsedMiB != 1 {
+			t.Errorf("got %v", got)
+		}
+	})
+}

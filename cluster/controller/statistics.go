@@ -37,6 +37,24 @@ func (c *Controller) Space(node string) cluster.Space {
 	return sample.Space
 }
 
+// keepUnmounted adds to a node's new measurement the last one of each file system in Ceph whose
+// instances have ended there. Otherwise a full volume would leave the status as soon as it had made
+// its program exit.
+func (c *Controller) keepUnmounted(node string, space *cluster.Space) {
+	r := c.store.Latest()
+	for id, last := range c.Space(node).Volumes {
+		if space.Volumes[id].UsedMiB > 0 {
+			continue
+		}
+		if v := state.Volumes.Peek(r, id); v != nil && v.CephFiles() && v.Restoring == "" && state.MeasuredOn(r, *v) == node {
+			if space.Volumes == nil {
+				space.Volumes = map[string]cluster.DataUse{}
+			}
+			space.Volumes[id] = last
+		}
+	}
+}
+
 // correctSizes tells a node which directory volumes have grown since their instances started, so
 // that it does not treat them as outgrown. If the message is lost, the next sample triggers
 // another.

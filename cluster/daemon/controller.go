@@ -280,12 +280,16 @@ func (d controllerDaemon) apiServer(both halves, db *store.DB) (*apiserver.Serve
 		Full:           db.Full,
 		StoreSize:      db.Size,
 		Settings:       d.shared(),
+		NodeGrace:      d.scaled(time.Duration(d.Config.Controller.NodeGrace)),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
 			return storebackup.Begin(ctx, d.Config.Name, db)
 		},
 	}
 	if both.replica != nil {
 		settings.Sync, settings.Report, settings.Mirror = db.Sync, both.replica.report, both.replica.images
+	}
+	if d.lone() {
+		settings.LoneNode = d.ownNode()
 	}
 	return apiserver.New(settings), nil
 }

@@ -20,7 +20,7 @@ var projectPages = nounPages[nouns.Project]{
 	create:   "Deploy",
 	creation: "put-source",
 	derived:  true,
-	watch:    []string{"service", "job", "volume", "source", "route"},
+	watch:    []string{"service", "job", "volume", "source", "route", api.ChangeBackup},
 	buttons:  projectButtons,
 	template: "project.html",
 	more:     projectTables,
@@ -78,6 +78,7 @@ type projectRows struct {
 	Jobs     []api.Job
 	Volumes  []api.Volume
 	Omitted  int
+	Survival []survivalRow
 
 	Source    *projectSource      // nil if none is recorded
 	Operation *operation.Progress // that this server runs or has run lately, for those who may see it
@@ -108,7 +109,8 @@ func projectTables(r *request, p nouns.Project) (_ any, err error) {
 		rows.Services = append(rows.Services, projectService{p.Shown(s), nouns.LocalName(s), nouns.PortRanges(s.Ports), routes[s.Name], drifted})
 	}
 	rows.Omitted = len(p.Services) + len(p.Jobs) + len(p.Volumes) - len(rows.Services) - len(rows.Jobs) - len(rows.Volumes)
-	return rows, nil
+	rows.Survival, err = r.survivalRows(client.SurvivalFilter{Project: p.Name})
+	return rows, err
 }
 
 func firstPage[T any](all []T) []T { return all[:min(len(all), pageSize)] }

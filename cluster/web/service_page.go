@@ -74,6 +74,8 @@ type serviceOverview struct {
 	Current api.ServiceRevision
 	Others  []api.ServiceRevision // that some of Rows still run
 	Usage   usageCharts
+
+	Survival []survivalRow
 }
 
 // servicePort is a published port of a service, or of only one of its instances.
@@ -121,6 +123,9 @@ func overviewOfService(r *request, s api.Service) (any, error) {
 		} else if slices.ContainsFunc(found.Items, func(i api.Instance) bool { return i.Revision == revision.Revision }) {
 			data.Others = append(data.Others, revision)
 		}
+	}
+	if data.Survival, err = r.survivalRows(client.SurvivalFilter{Service: s.ID}); err != nil {
+		return nil, err
 	}
 	each := data.Current.Workload.Requirements
 	limits := usageLimits{"requested", each.VCPUs * float64(s.Count), float64(each.MemoryMiB) * float64(s.Count)}

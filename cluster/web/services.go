@@ -20,7 +20,7 @@ var servicePages = nounPages[api.Service]{
 	create:   "Create service",
 	creation: "put-service",
 	columns:  "name, state, ready, updated, revision, address, ports, age",
-	watch:    []string{"route"},
+	watch:    []string{"route", api.ChangeVolume, api.ChangeBackup},
 	buttons:  serviceButtons,
 	loss: func(s api.Service) string {
 		return "Its instances will be deleted, with everything that they have written outside volumes. Volumes that are not ephemeral stay, and so do secrets."

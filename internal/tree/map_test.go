@@ -19,7 +19,7 @@ var subjects = []struct{ title, folder, patterns string }{
 	{"Controller: network and ingress", "cluster/controller", "acme balance route/… securitygroup"},
 	{"Controller: copies of data", "cluster/controller", "backup clusterbackup deletion restore snapshot subject"},
 	{"Controller: node maintenance and failure", "cluster/controller", "failover move/… recovery replacement"},
-	{"Controller: status and queries", "cluster/controller", "attention catalog explain history notify/… survey"},
+	{"Controller: status and queries", "cluster/controller", "attention catalog explain history notify/… survey survival"},
 	{"Controller: users", "cluster/controller", "audit user"},
 	{"Controller: replication and its store", "cluster/controller", "election members/… rotation storeguard volatile"},
 	{"Store", "cluster", "backupfile blob/… store/…"},

@@ -24,13 +24,13 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 		return nil
 	case n.Revoked && !n.Lost():
 		return about(cluster.Error, cluster.CauseMissing, "the node is revoked, with "+instances(n.Instances), "",
-			"Evacuate it with --lost --restore, which loses all writes since the last backups, and then delete it")
+			"Evacuate it with --lost --restore, which loses all writes to its local data since the last backups, and then delete it")
 	case n.State == cluster.NodeMissing && n.MissedRotation:
 		return about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), "the CA was replaced without it",
 			"Start it, and run `ciao join` there with a new token; it keeps its data")
 	case n.State == cluster.NodeMissing:
 		c := about(cluster.Error, cluster.CauseMissing, "the node is missing, with "+instances(n.Instances), n.Reason,
-			"Bring it back, or power it off and evacuate it with --lost --restore, which loses all writes since the last backups")
+			"Bring it back, or power it off and evacuate it with --lost --restore, which loses all writes to its local data since the last backups")
 		c.Since = n.Seen
 		return c
 	case len(n.Faults) > 0 && n.Faults[0].Cause != cluster.CauseSlowDisk:

@@ -12,7 +12,8 @@ import (
 // VolumeFacts are what other rows say about a volume.
 type VolumeFacts struct {
 	NodeMissing bool
-	Unprotected bool // scheduled runs should have backed it up, and it has no usable backup
+	UsedMiB     int64 // only of a file system in Ceph, whose size is a hard limit
+	Unprotected bool  // scheduled runs should have backed it up, and it has no usable backup
 }
 
 // Volume decides about a volume.
@@ -30,6 +31,8 @@ func Volume(v cluster.Volume, facts VolumeFacts) *cluster.Concern {
 		return about(cluster.Error, cluster.CauseFailed, "it could not be created", "Remove the cause, delete it, and create it again")
 	case facts.NodeMissing:
 		return about(cluster.Warning, cluster.CauseMissing, "its data is on a missing node", "Ask an operator to bring the node back")
+	case NearlyFull(facts.UsedMiB, v.SizeMiB):
+		return fullVolume(ref, facts.UsedMiB, v.SizeMiB)
 	case v.Reason != "":
 		return about(cluster.Warning, cluster.CauseStuck, "its last change is incomplete", "Remove the cause, and repeat the change if it has failed")
 	case facts.Unprotected:

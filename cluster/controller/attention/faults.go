@@ -20,6 +20,8 @@ func nodeFault(n cluster.Node, f cluster.Fault) *cluster.Concern {
 		summary, advice = "the node cannot write to its disk", "Free some space, or repair the disk"
 	case cluster.CauseSlowDisk:
 		severity, summary, advice = cluster.Warning, "the node's disk is slow", "Check the disk, and what else uses it"
+	case cluster.CauseStorage:
+		summary, advice = "the node cannot reach Ceph", "Check Ceph's health, and that machine's connection to it"
 	case cluster.CauseTunnel:
 		summary, advice = "its tunnel to another node is broken",
 			fmt.Sprintf("Check the network between the two machines, and that UDP port %d is open both ways", n.Mesh.Encryption.Port())
@@ -47,12 +49,14 @@ func engineOf(kind cluster.Kind) string {
 
 const askOperator = "Ask an operator to repair the node"
 
-// OnFaultyNode is a tenant's concern about an instance whose node's disk or engine has a fault.
+// OnFaultyNode is a tenant's concern about an instance whose node has a fault.
 func OnFaultyNode(i cluster.Instance, f cluster.Fault) *cluster.Concern {
 	severity, part := cluster.Error, "engine does not answer"
 	switch f.Cause {
 	case cluster.CauseDisk:
 		part = "disk is full or broken"
+	case cluster.CauseStorage:
+		return concern(severity, f.Cause, i.Name+" is on a node that cannot reach Ceph", "", f.Since, step("Ask an operator to check Ceph", "show", "instance", i.Name))
 	case cluster.CauseSlowDisk:
 		severity, part = cluster.Warning, "disk is slow"
 	}

@@ -73,6 +73,8 @@ func Examine(i cluster.Instance) *Finding {
 		return fail(cluster.CauseNoNode)
 	case i.State == cluster.Failed, i.State == cluster.Starting && i.Why() != "":
 		return fail(cmp.Or(i.Why(), cluster.CauseStart))
+	case i.State == cluster.Active && i.Cause == cluster.CauseStorage: // it explains a failed check
+		return fail(cluster.CauseStorage)
 	case i.State == cluster.Active && i.Why() == cluster.CauseUnreachable:
 		return fail(cluster.CauseUnreachable)
 	case i.State == cluster.Active && i.Probe.Fails() && (i.Spec.Health == nil || i.Spec.Health.Port == 0): // its CNCI only asks whether it answers
@@ -167,6 +169,8 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 		}
 	case cluster.CauseEngine:
 		summary, detail, next = "is on a node whose engine does not answer", "", explain(askOperator)
+	case cluster.CauseStorage:
+		summary, next = "cannot use a volume in Ceph", explain("Grow the volume if it is full; otherwise ask an operator to check Ceph")
 	case cluster.CauseOutgrown:
 		summary, next = "was stopped", explain("Start it and delete files, or first declare the size that it needs")
 	case cluster.CausePull:

@@ -61,3 +61,12 @@ func Deletion(d cluster.Deletion) *cluster.Concern {
 	advice := fmt.Sprintf("Inspect it with `ciao undelete %s %s --as NAME`, or use it with --replace instead of --as; purge it if you do not need it", noun, d.ID)
 	return concern(cluster.Warning, cluster.CauseReturned, summary, "", d.Deleted, step(advice, "show", "deletion", d.ID))
 }
+
+// AwaitFailover is the advice for an instance on a missing node whose data is all in Ceph. obstacle
+// is why it cannot leave yet, if anything.
+func AwaitFailover(obstacle string) string {
+	if obstacle == "" {
+		return "Wait: its data is in Ceph, and it restarts on another node by itself"
+	}
+	return "Its data is in Ceph, and needs no restore. Ask an operator to bring the node back, or to remove what blocks the failover (" + obstacle + ")"
+}

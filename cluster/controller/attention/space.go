@@ -42,3 +42,19 @@ func Staging(d Stored, roomMiB int64, canReadLive bool) *cluster.Concern {
 	summary := fmt.Sprintf("a backup needs %d MiB for a staging copy, and its node has %s room", d.MiB, amount)
 	return concern(cluster.Warning, cluster.CauseNoStaging, summary, "", time.Time{}, step(advice, "show", d.Kind, d.Name))
 }
+
+// NearlyFull reports whether a volume with a hard limit needs attention.
+func NearlyFull(usedMiB, sizeMiB int64) bool { return usedMiB > 0 && usedMiB*10 >= sizeMiB*9 }
+
+// fullVolume is the concern about a volume that is nearly full. The last percent counts as full,
+// because a program whose write fails often removes the partial file.
+func fullVolume(ref string, usedMiB, sizeMiB int64) *cluster.Concern {
+	severity, summary := cluster.Warning, fmt.Sprintf("it is %d%% full", usedMiB*100/max(sizeMiB, 1))
+	if usedMiB*100 >= sizeMiB*99 {
+		severity, summary = cluster.Error, "it is full"
+	}
+	summary += fmt.Sprintf(" (%d of %d MiB), and writes beyond its size fail", usedMiB, sizeMiB)
+	next := step("Grow it, or delete files", "update", "volume", ref)
+	next.Command += fmt.Sprintf(" --size %dMiB", min(sizeMiB+(sizeMiB+1)/2, cluster.MaxVolumeMiB))
+	return concern(severity, cluster.CauseFull, summary, "", time.Time{}, next)
+}

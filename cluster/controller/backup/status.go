@@ -82,11 +82,12 @@ func (m *Manager) Health() (h Health) {
 // BackedUp returns the time of a volume's newest backup in an undamaged repository, or the zero
 // time.
 func (m *Manager) BackedUp(v cluster.Volume) time.Time {
-	newest, _ := undamaged(m.Store.Latest()).Of(subject.VolumeTarget(v)) // zero without one
+	newest, _ := Undamaged(m.Store.Latest()).Of(subject.VolumeTarget(v)) // zero without one
 	return newest.Taken
 }
 
-func undamaged(r store.Reader) subject.Backups {
+// Undamaged chooses among the backups whose repositories have no known damage.
+func Undamaged(r store.Reader) subject.Backups {
 	return subject.Backups{Store: r, Only: func(b cluster.Backup) bool {
 		repository := state.Repositories.Peek(r, b.Repository)
 		return repository == nil || repository.Damage == ""
@@ -109,7 +110,7 @@ func LastScheduledRun(r store.Reader, tenant string) (started time.Time) {
 // Unprotected reports whether runs include a volume, and recovery would find no backup of it in an
 // undamaged repository.
 func Unprotected(r store.Reader, v cluster.Volume) bool {
-	if _, err := undamaged(r).OfVolume(v); err == nil {
+	if _, err := Undamaged(r).OfVolume(v); err == nil {
 		return false
 	}
 	return IncludesVolume(r, v)

@@ -82,6 +82,12 @@ func (m *member) lostTo(s *cluster.Service) bool {
 	return gone && !m.failsOver && s.Lost() == cluster.ReplaceLost && (s.Spec.OnLost != "" || !m.protected())
 }
 
+// Replaces reports whether a service would create another instance in place of one whose node has
+// died, and that does not fail over.
+func Replaces(s cluster.Service, i cluster.Instance) bool {
+	return (&member{Instance: i, stranded: true}).lostTo(&s)
+}
+
 // The value of an instance to its service, from lowest to highest.
 const (
 	broken = iota

@@ -115,10 +115,7 @@ func (f *Failover) check(r store.Reader, i cluster.Instance) {
 // NoTarget says why no other node suits the group; empty if one does. It ignores how full the nodes
 // are, because the group can wait for room.
 func (f Failover) NoTarget(r store.Reader, overcommit cluster.Overcommit) string {
-	starting := slices.DeleteFunc(slices.Clone(f.Group), func(i cluster.Instance) bool {
-		return i.ID != f.Group[0].ID && (i.Spec.OnExit == cluster.RunOnce || !shouldRun(r, i))
-	})
-	switch why, none := unsuitable(r, f.Group[0].Node, placementObstacles(r, overcommit, starting)); {
+	switch why, none := unsuitable(r, f.Group[0].Node, placementObstacles(r, overcommit, f.starting(r))); {
 	case !none:
 		return ""
 	case why == "":
@@ -126,6 +123,29 @@ func (f Failover) NoTarget(r store.Reader, overcommit cluster.Overcommit) string
 	default:
 		return "no other node is suitable: " + why
 	}
+}
+
+// starting returns the members that would start on the other node.
+func (f Failover) starting(r store.Reader) []cluster.Instance {
+	return slices.DeleteFunc(slices.Clone(f.Group), func(i cluster.Instance) bool {
+		return i.ID != f.Group[0].ID && (i.Spec.OnExit == cluster.RunOnce || !shouldRun(r, i))
+	})
+}
+
+// Fits reports whether another node suits the group and has room for it now.
+func (f Failover) Fits(r store.Reader, overcommit cluster.Overcommit, roomOn func(cluster.Node) cluster.Resources) bool {
+	var needed cluster.Resources
+	starting := f.starting(r)
+	for _, i := range starting {
+		needed = needed.Add(i.Spec.Requirements.Resources())
+	}
+	obstacle := placementObstacles(r, overcommit, starting)
+	for n := range Nodes.All(r) {
+		if n.ID != f.Group[0].Node && TakesInstances(n) && obstacle(n) == "" && needed.Fits(roomOn(n)) {
+			return true
+		}
+	}
+	return false
 }
 
 // CutOffFromCeph reports whether a connected node has mounts that hang because it cannot reach

@@ -30,7 +30,26 @@ func NodeGone(r store.Reader, id string) bool {
 // ones. The controller is then probably the one that is cut off, so nothing is replaced
 // automatically.
 func MostNodesMissing(r store.Reader) bool {
-	return Nodes.Tally(r, byPresence.Name, "missing").Rows > Nodes.Tally(r, byPresence.Name, "present").Rows
+	return MostNodesMissingWithout(r, "")
+}
+
+// MostNodesMissingWithout is [MostNodesMissing] after the death of a node.
+func MostNodesMissingWithout(r store.Reader, node string) bool {
+	missing, present := Nodes.Tally(r, byPresence.Name, "missing").Rows, Nodes.Tally(r, byPresence.Name, "present").Rows
+	if node == "" {
+		return missing > present
+	}
+	if n := peekNode(r, node); n.State != cluster.NodeMissing {
+		if present--; !n.Evacuated {
+			missing++
+		}
+	}
+	return missing > present
+}
+
+// TakesInstances reports whether a node accepts tenants' instances now.
+func TakesInstances(n cluster.Node) bool {
+	return slices.Contains(n.Roles, cluster.Compute) && n.State == cluster.NodeReady && !n.Evacuated && !n.SetAside()
 }
 
 var byPresence = store.Index[cluster.Node]{

@@ -73,6 +73,16 @@ func Reproducible(r store.Reader, v cluster.Volume) bool {
 		v.Image != nil && peek(r, Images, v.Image.ID).State == cluster.ImageActive
 }
 
+// MeasuredOn returns the node whose statistics have a volume's usage: its own, or that of the users
+// of a file system in Ceph.
+func MeasuredOn(r store.Reader, v cluster.Volume) string {
+	if !v.CephFiles() {
+		return v.Node
+	}
+	first, _ := PeekInstance(r, v.Instance)
+	return cmp.Or(UsersNode(r, v, ""), first.Node)
+}
+
 // VolumesUsage is what n times these volumes count against a quota.
 func VolumesUsage(all []cluster.Volume, n int) (usage cluster.Usage) {
 	for _, v := range all {

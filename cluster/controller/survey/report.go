@@ -69,6 +69,7 @@ type reporter struct {
 
 // Report surveys a tenant, or the whole cluster for state.Operator.
 func (s Survey) Report(scope string, machines Machines) Report {
+	s.Space = machines.Space
 	r := reporter{Survey: s, scope: scope, owners: map[string]*group{}, onNode: map[string]int{}, failing: map[string]bool{}, folded: map[likeness]int{}}
 	r.Troubled = map[cluster.State]int{}
 	r.addInstances()

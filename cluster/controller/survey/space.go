@@ -20,6 +20,14 @@ type measured struct {
 	backedUp bool     // by the runs of its tenant's repositories, if there are any
 }
 
+// UsedMiB returns the last measurement of a volume; zero if there is none.
+func (s Survey) UsedMiB(v cluster.Volume) int64 {
+	if s.Space == nil {
+		return 0
+	}
+	return s.Space(state.MeasuredOn(s.Store, v)).Volumes[v.ID].UsedMiB
+}
+
 // addSpace adds the concerns that follow from the nodes' measurements.
 func (r *reporter) addSpace(spaceOf func(node string) cluster.Space) {
 	for n := range state.Nodes.All(r.Store) {

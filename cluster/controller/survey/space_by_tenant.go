@@ -2,6 +2,7 @@ package survey
 
 import (
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -42,7 +43,7 @@ func (s *SpaceByTenant) divide(whole func(node string) cluster.Space) {
 			return part
 		}
 		for id, use := range space.Volumes {
-			if !mayLackRoom(space, use) {
+			if !mayLackRoom(space, use) && !attention.NearlyFull(use.UsedMiB, use.SizeMiB) {
 				continue
 			}
 			if v := state.Volumes.Peek(s.Store, id); v != nil {

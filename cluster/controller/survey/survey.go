@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/catalog"
+	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/route"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -24,6 +25,8 @@ type Survey struct {
 	Vault route.Opener // reads the tenants' own certificates
 	// Overcommit is the cluster's; zero is cluster.DefaultOvercommit.
 	Overcommit cluster.Overcommit
+	// Space is as in Machines, from which a report takes it.
+	Space func(node string) cluster.Space
 }
 
 // Instance returns the concern of an instance, or nil. The following methods do the same.
@@ -31,6 +34,11 @@ func (s Survey) Instance(i cluster.Instance) *cluster.Concern {
 	c := attention.Instance(i, s.dataOf(i), s.Now)
 	if c != nil && c.Cause == cluster.CauseLost {
 		c.Next = s.recoveryOfInstance(i)
+	}
+	if c != nil && c.Cause == cluster.CauseMissing && state.SharedStorage(s.Store, i.ID) != "" {
+		if f := state.FailoverOf(s.Store, i); f.Wanted && f.Possible() {
+			c.Next.Advice = attention.AwaitFailover(recovery.Obstacle(s.Store, cmp.Or(s.Overcommit, cluster.DefaultOvercommit()), i))
+		}
 	}
 	if c != nil && c.Cause == cluster.CauseNoNode {
 		for v := range state.Volumes.By(s.Store, state.ByInstance, i.ID) {
@@ -184,10 +192,14 @@ func (s Survey) Volume(v cluster.Volume) *cluster.Concern {
 }
 
 func (s Survey) volume(v cluster.Volume, lastRun time.Time) *cluster.Concern {
-	c := attention.Volume(v, attention.VolumeFacts{
+	facts := attention.VolumeFacts{
 		NodeMissing: s.OnMissingNode(v),
 		Unprotected: v.Created.Before(lastRun) && backup.Unprotected(s.Store, v),
-	})
+	}
+	if v.CephFiles() {
+		facts.UsedMiB = s.UsedMiB(v)
+	}
+	c := attention.Volume(v, facts)
 	if c != nil && c.Cause == cluster.CauseLost {
 		c.Next = s.recoveryOfVolume(v)
 	}

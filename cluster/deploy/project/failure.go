@@ -38,15 +38,22 @@ func (w *watch) failure(now *Project, s api.Service, at time.Time) *api.ServiceF
 	f, members := s.Failure, now.Instances[s.Name]
 	for _, i := range members {
 		mounted := func(v api.Volume) bool { return now.mountedBy([]api.Service{s}, v) }
-		if i.State == cluster.Missing && (i.OnlyCopy || slices.ContainsFunc(now.Volumes, mounted)) {
+		local := func(v api.Volume) bool { return v.Storage != cluster.StorageCeph && mounted(v) }
+		if i.State == cluster.Missing && (i.OnlyCopy || slices.ContainsFunc(now.Volumes, local)) {
 			reason := fmt.Sprintf("%s has its data on node %s, which does not answer; "+
 				"bring that node back, or ask an operator to run `ciao evacuate --lost --restore` on it, which restores only data that has a backup", i.Name, i.Node)
 			return &api.ServiceFailure{Service: s.Name, Instance: i.Name, Cause: api.CauseStart, Reason: reason}
 		}
-		if !retrying(i) {
+		awaitsFailover := i.State == cluster.Missing && slices.ContainsFunc(now.Volumes, mounted)
+		if !retrying(i) && !awaitsFailover {
 			delete(w.retrying, i.ID)
 		} else if w.retrying[i.ID] = cmp.Or(w.retrying[i.ID], at); at.Sub(w.retrying[i.ID]) >= retryPatience {
-			return &api.ServiceFailure{Service: s.Name, Instance: i.Name, Cause: api.CauseStart, Reason: i.Name + " is still " + i.Reason}
+			reason := i.Name + " is still " + i.Reason
+			if awaitsFailover {
+				reason = fmt.Sprintf("%s has not left node %s, which does not answer; its volumes are in Ceph and need no restore, "+
+					"and `ciao show service %s` says what keeps it there", i.Name, i.Node, s.Name)
+			}
+			return &api.ServiceFailure{Service: s.Name, Instance: i.Name, Cause: api.CauseStart, Reason: reason}
 		}
 	}
 	pulling := slices.ContainsFunc(members, func(i api.Instance) bool { return i.Progress != nil && i.Progress.Step == "pull" })

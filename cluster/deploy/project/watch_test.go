@@ -94,6 +94,13 @@ func TestMissingNodeWithDataEndsTheWait(t *testing.T) {
 	if f := w.failure(p, db, time.Now()); f == nil || !strings.Contains(f.Reason, "evacuate --lost --restore") {
 		t.Errorf("it waits for the node of a volume: %+v", f)
 	}
+	p.Volumes[0].Storage = cluster.StorageCeph
+	if f := w.failure(p, db, time.Now()); f != nil {
+		t.Errorf("it does not wait for a failover: %+v", f)
+	}
+	if f := w.failure(p, db, time.Now().Add(retryPatience)); f == nil || !strings.Contains(f.Reason, "need no restore") {
+		t.Errorf("after a failover that did not come: %+v", f)
+	}
 }
 
 func TestBlockedUpdateShowsItsReason(t *testing.T) {

@@ -231,7 +231,7 @@ func (d *Driver) Mounts() (all []storage.Mount) {
 		one := storage.Mount{ID: id, Token: m.Token, Users: m.Users, Stalled: m.stalled(), Broken: m.broken}
 		if m.closing.IsZero() { // otherwise this call could be the one that completes the unmount
 			bytes, full := measure(d.mapping(id).point())
-			one.UsedMiB, one.Full = (bytes+1<<20-1)>>20, full
+			one.UsedMiB, one.Full = max((bytes+1<<20-1)>>20, 1), full // zero means unmeasured
 		}
 		all = append(all, one)
 	}
