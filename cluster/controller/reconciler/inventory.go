@@ -30,6 +30,7 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 		r.report(node, report, came)
 	}
 	r.adoptTokens(node, body.Tokens)
+	r.followRecovered(node, body)
 	if body.Part+1 < body.Parts || len(known.parts) < max(body.Parts, 1) {
 		return
 	}

@@ -43,6 +43,7 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 		r.observeInstance(row.Old, row.New, row.Deleted)
 		r.wakeVolumes(row.Old, row.New)
 		r.collectOldCopy(row.Old, row.New)
+		r.lookForRecovered(row.Old, row.New)
 	}
 	for row := range state.Nodes.Changes(batch) {
 		if row.Deleted {

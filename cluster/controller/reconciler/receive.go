@@ -217,7 +217,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 			case believed:
 				known = adopt(i, node, now)
 			case undecided:
-				return func() { r.claimants[node] = true }, nil
+				return func() { r.claimants[node] = true; r.inspectAgain(node) }, nil // the other may be dead
 			}
 		}
 		after, verdict := record(known, node, report, r.node(node).leaving(), now)
