@@ -8,8 +8,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/move"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/ssntp"
 )
 
 func withVolume(v cluster.VolumeSpec) func(*cluster.WorkloadSpec) {
@@ -192,5 +194,39 @@ func TestVolumeInCephHoldsItsUnpackedImage(t *testing.T) {
 		}
 		_, err := w.c.CreateVolume(w.ctx, w.tenant.ID, VolumeRequest{Image: "files", SizeMiB: 2})
 		w.refused("a smaller one", err, cluster.ErrInvalid, "has 8 MiB")
+	})
+}
+
+func TestGraceBeginsWhenANodeFallsSilent(t *testing.T) {
+	// An hour is the error of the scheduler's clock.
+	for silent, want := range map[time.Duration]time.Duration{7 * time.Second: 23, time.Hour: 20, -time.Hour: 30} {
+		inWorld(t, func(w *world) {
+			w.create(1, "web")
+			w.untilState(cluster.Active, 1)
+			node, noticed := w.fake.order[0], time.Now()
+			w.fake.disconnect(node)
+			w.fake.with(func() {
+				w.fake.tell(w.fake.id.String(), ssntp.NodeDisconnected, payload.NodeDisconnected{Node: node, Time: noticed.Add(-silent)})
+			})
+			w.untilState(cluster.Missing, 1)
+			if took := time.Since(noticed); (took - want*time.Second).Abs() > time.Second {
+				t.Errorf("after a silence of %s it is missing %s later", silent, took)
+			}
+		})
+	}
+}
+
+func TestOldCopyThatHangsIsNotDeletedRepeatedly(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.untilNode(w.fake.order[0], cluster.NodeReady)
+		id, deletes := w.create(1, "web")[0].ID, w.commands(ssntp.Delete)
+		w.untilState(cluster.Active, 1)
+		old := w.readyNode(2)
+		w.fake.with(func() {
+			w.fake.tell(old, ssntp.InstanceState, payload.InstanceReport{Instance: id, State: cluster.Deleting})
+		})
+		if time.Sleep(time.Second); len(deletes()) > 0 {
+			t.Errorf("deletes: %v", deletes())
+		}
 	})
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -43,7 +44,11 @@ func (s *Scheduler) Disconnected(_ context.Context, peer ssntp.Identity, reason 
 	s.cluster.Disconnected(peer.ID.String())
 	delete(s.inventories, peer.ID)
 	s.mu.Unlock()
-	s.send(ssntp.ID{}, ssntp.NodeDisconnected, payload.NodeDisconnected{Node: peer.ID.String(), Time: time.Now()})
+	heard := time.Now()
+	if errors.Is(reason, ssntp.ErrSilent) {
+		heard = heard.Add(-s.patience)
+	}
+	s.send(ssntp.ID{}, ssntp.NodeDisconnected, payload.NodeDisconnected{Node: peer.ID.String(), Time: heard})
 }
 
 func connected(peer ssntp.Identity) payload.NodeConnected {

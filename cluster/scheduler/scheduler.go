@@ -51,6 +51,7 @@ type Scheduler struct {
 	revoked    Revocations
 	explains   errgroup.Group // accepted requests for explanations
 	rehearsing chan struct{}  // one element for each that is being computed
+	patience   time.Duration  // for which a peer is silent before its session ends
 
 	mu          sync.Mutex
 	cluster     *placement.Cluster
@@ -69,6 +70,8 @@ func New(config Config) (*Scheduler, error) {
 		rehearsing:  make(chan struct{}, maxRehearsals),
 	}
 	s.explains.SetLimit(maxExplains)
+	limits := config.Server.Limits.Scale(1) // with the defaults
+	s.patience = limits.Silence + limits.Resume
 	config.Server.Owner = s
 	var err error
 	if s.Server, err = ssntp.NewServer(config.Server); err != nil {

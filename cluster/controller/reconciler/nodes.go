@@ -113,16 +113,16 @@ func (r *Reconciler) answers(node string, reports map[string]payload.InstanceRep
 	}
 }
 
-// lose notes that a node is not connected.
-func (r *Reconciler) lose(node string, now time.Time) {
+// lose notes that a node has not been connected since a time.
+func (r *Reconciler) lose(node string, since time.Time) {
 	known := r.node(node)
 	known.heard, known.asked, known.asks = false, noTime, 0
 	r.noteFaults(node, nil)
-	if !known.lost.IsZero() {
+	if !known.lost.IsZero() && !since.Before(known.lost) {
 		return
 	}
-	known.lost = now
-	r.deadlines.set(subject{ofNode, node}, now.Add(r.timing.NodeGrace))
+	known.lost = since
+	r.deadlines.set(subject{ofNode, node}, since.Add(r.timing.NodeGrace))
 	r.wakeNode(node, false)
 	r.wakeAgents(node)
 }

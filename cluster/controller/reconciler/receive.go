@@ -88,7 +88,7 @@ func (r *Reconciler) receiveFrame(ctx context.Context, m message) {
 	case ssntp.NodeConnected:
 		err = payload.Handle(f.Payload, r.nodeConnected)
 	case ssntp.NodeDisconnected:
-		err = payload.Handle(f.Payload, func(body payload.NodeDisconnected) { r.lose(body.Node, now); r.nodeLeft(body.Node) })
+		err = payload.Handle(f.Payload, func(body payload.NodeDisconnected) { r.nodeDisconnected(body, now) })
 	case ssntp.ConcentratorState:
 		err = payload.Handle(f.Payload, func(body payload.CNCIState) { r.cnciState(source, body) })
 	case ssntp.VolumeState:
@@ -296,6 +296,9 @@ func (r *Reconciler) answered(node string, report payload.InstanceReport, came t
 
 // deleteOrphan tells a node to delete an instance that it should not have.
 func (r *Reconciler) deleteOrphan(node string, report payload.InstanceReport) {
+	if report.State == cluster.Deleting {
+		return // it would answer with the same report, for as long as a hanging volume delays it
+	}
 	r.meter.Count(func(n *state.Counters) { n.Orphans++ })
 	r.log.Info("a node has an instance that is not its own; it is told to delete it",
 		slog.String("node", node), slog.String("instance", report.Instance), slog.String("state", string(report.State)))
@@ -310,6 +313,17 @@ func (r *Reconciler) nodeConnected(body payload.NodeConnected) {
 	r.resumeVolumes(r.store.Latest(), body.Node)
 	r.nodeArrived(body.Node, "", payload.NodeStatus{Roles: body.Roles})
 	r.agenda.roomier = true
+}
+
+// nodeDisconnected begins a node's grace period when the scheduler last heard it. That is by
+// another clock, so it may shorten the wait by a third at most.
+func (r *Reconciler) nodeDisconnected(body payload.NodeDisconnected, now time.Time) {
+	var silent time.Duration
+	if !body.Time.IsZero() {
+		silent = min(max(now.Sub(body.Time), 0), r.timing.NodeGrace/3)
+	}
+	r.lose(body.Node, now.Add(-silent))
+	r.nodeLeft(body.Node)
 }
 
 // undeliverable notes that a node or agent is not connected, as the scheduler says. If it is

@@ -186,3 +186,26 @@ func TestDiskDoesNotGrowBeforeABatchHasCopiedIt(t *testing.T) {
 		t.Error("it grows before the batch has its copy")
 	}
 }
+
+func TestFileSystemInCephGrowsWhereItIsMounted(t *testing.T) {
+	w := newWorld(t, nil)
+	stopped := cluster.Instance{ID: uuid.NewString(), Tenant: w.tenant, State: cluster.Stopped}
+	user := cluster.Instance{ID: uuid.NewString(), Tenant: w.tenant, State: cluster.Active, Node: uuid.NewString()}
+	v := cluster.Volume{State: cluster.VolumeAttached, Storage: cluster.StorageCeph, Content: cluster.ContentFiles, Made: true, Growing: true}
+	v.SetMounts([]cluster.VolumeMount{{Instance: stopped.ID}, {Instance: user.ID}})
+	other := *state.Nodes.Peek(w.Store.Latest(), w.node)
+	other.Storages = []cluster.Storage{cluster.StorageCeph}
+	expect := func(when, node string) {
+		w.change(func(tx store.Tx) error {
+			return errors.Join(state.Instances.Put(tx, stopped), state.Instances.Put(tx, user), state.Nodes.Put(tx, other))
+		})
+		if step, due := planVolume(w.Store.Latest(), v); !due || step.node != node {
+			t.Errorf("%s: due %t on node %q, want %q", when, due, step.node, node)
+		}
+	}
+	expect("mounted", user.Node)
+	user.State = cluster.Stopped
+	expect("unmounted", other.ID)
+	other.Features = []cluster.Feature{cluster.FeatureResize}
+	expect("with only an old node", "")
+}
