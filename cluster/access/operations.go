@@ -96,6 +96,10 @@ var least = map[string]Level{
 	"create-move": Operator,
 	"cancel-move": Operator,
 
+	// Conversions are moves that choose no node.
+	"convert-volume":    Member,
+	"cancel-conversion": Member,
+
 	// Images
 	"list-images":    Viewer,
 	"get-image":      Viewer,

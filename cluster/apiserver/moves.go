@@ -21,6 +21,12 @@ func (s *Server) registerMoves(to audiences) {
 			cancelled, err := s.config.Controller.CancelMove(ctx, scopeOf(ctx), in.Ref)
 			return s.moveOf(cancelled), err
 		})
+	handle(s, to.tenants, action("convert-volume", "/volumes/{ref}/convert", "Move a filesystem volume to another storage", tag), s.convertVolume)
+	handle(s, to.tenants, action("cancel-conversion", "/volumes/{ref}/cancel-conversion", "Cancel a volume's move to another storage, unless it is committed", tag),
+		func(ctx context.Context, in *ofTenant) (api.Move, error) {
+			cancelled, err := s.config.Controller.CancelConversion(ctx, scopeOf(ctx), in.Ref)
+			return s.moveOf(cancelled), err
+		})
 }
 
 func (s *Server) createMove(ctx context.Context, in *creation[api.NewMove]) (api.Move, error) {
@@ -32,6 +38,17 @@ func (s *Server) createMove(ctx context.Context, in *creation[api.NewMove]) (api
 		To:       in.Body.To,
 		Options:  in.Body.MoveOptions,
 	})
+	return s.moveOf(begun), err
+}
+
+type convertVolume struct {
+	ForTenant
+	Named
+	Body api.Conversion
+}
+
+func (s *Server) convertVolume(ctx context.Context, in *convertVolume) (api.Move, error) {
+	begun, err := s.config.Controller.ConvertVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Storage, in.Body.MaxPause)
 	return s.moveOf(begun), err
 }
 
@@ -49,6 +66,7 @@ func (s *Server) moveOf(m cluster.Move) api.Move {
 		Options:    m.Options,
 		Evacuation: m.Evacuation,
 		Live:       m.Live,
+		Storage:    m.Storage,
 		Phase:      m.Phase,
 		Reason:     m.Reason,
 		Cause:      m.Cause,
@@ -66,9 +84,14 @@ func (s *Server) moveOf(m cluster.Move) api.Move {
 }
 
 // redactMove shows the reason only to operators, because it may tell how full other nodes are.
-// Viewers also get no warnings, which may quote the names of files.
+// Members also see that of a conversion. Viewers get neither it nor warnings, which may quote the
+// names of files.
 func redactMove(ctx context.Context, m api.Move) api.Move {
-	if !callerOf(ctx).Operator && m.Reason != "" {
+	switch {
+	case m.Reason == "":
+	case m.Storage != "" && restricted(ctx):
+		m.Reason, m.Attention = hidden(m.Reason), nil
+	case m.Storage == "" && !callerOf(ctx).Operator:
 		m.Reason, m.Attention = "(only operators see the reason)", nil
 	}
 	if restricted(ctx) {

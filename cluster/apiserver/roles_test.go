@@ -68,6 +68,7 @@ var expected = map[string]string{
 		PATCH /volumes/{}, PATCH /volumes/{}/settings, POST /instances/{}/resize,
 		DELETE /deletions/{}, POST /volumes/{}/undelete, POST /instances/{}/undelete,
 		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
+		POST /volumes/{}/convert, POST /volumes/{}/cancel-conversion,
 		PUT /security-groups/{}, DELETE /security-groups/{}, PUT /security-groups/{}/members/{}, DELETE /security-groups/{}/members/{},
 		POST /secrets, PATCH /secrets/{}, DELETE /secrets/{}, PUT /logins/{}, DELETE /logins/{},
 		POST /external-ips, DELETE /external-ips/{}, POST /external-ips/{}/attach, POST /external-ips/{}/detach`,
@@ -108,6 +109,7 @@ var bodies = map[string]string{
 	"POST /instances/{}/resize":    `{"vcpus": 1}`,
 	"PATCH /volumes/{}":            `{"project": "shop"}`,
 	"POST /volumes/{}/attach":      `{"instance": "web"}`,
+	"POST /volumes/{}/convert":     `{"storage": "local"}`,
 	"POST /external-ips/{}/attach": `{"instance": "web"}`,
 }
 

@@ -21,7 +21,7 @@ var moves = noun[api.Move]{
 	Noun:      nouns.Moves,
 	example:   "ID",
 	operator:  true,
-	listUsage: "List unfinished and recent moves between nodes",
+	listUsage: "List unfinished and recent moves between nodes or storages",
 }
 
 const (
@@ -49,44 +49,57 @@ func parsedFlag[T any](name, usage string, into *T, parse func(string) (T, error
 func (s *session) move() *cli.Command {
 	var request api.NewMove
 	var cancel bool
+	var storage string
 	var wait waitFlags
+	run := func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Move, error) {
+		request.Instance = strings.Join(args, "")
+		named := cmp.Or(request.Instance, request.Volume, request.Snapshot)
+		switch {
+		case named == "" || named != request.Instance+request.Volume+request.Snapshot:
+			return api.Move{}, terminal.Usage("give either an instance, --volume or --snapshot")
+		case cancel && (request.To != "" || request.MoveOptions != cluster.MoveOptions{}):
+			return api.Move{}, terminal.Usage("--cancel takes none of --to, --restart, --max-pause and --bandwidth")
+		case storage != "" && (request.Volume == "" || request.To != "" || request.Restart || request.Bandwidth != 0):
+			return api.Move{}, terminal.Usage("--storage needs --volume, and takes none of --to, --restart and --bandwidth")
+		case cancel:
+			return wait.cancelMove(ctx, c, request)
+		}
+		begun, err := beginMove(ctx, c, request, cluster.Storage(storage))
+		if err != nil {
+			return begun, instances.hint(ctx, c, request.Instance, err)
+		}
+		m, err := wait.moved(ctx, c, streams, begun)
+		if errors.Is(err, context.Canceled) && !m.Phase.Ended() {
+			tell(streams.Err, "the move continues; to cancel it: `%s move --cancel %s`", s.commandLine(), begun.ID)
+		}
+		return m, err
+	}
 	return s.output.For(&cli.Command{
-		Name: "move", ArgsUsage: "[INSTANCE]", Usage: "Move an instance with its data, a volume or a snapshot to another node (operator)",
-		UsageText: "  ciao move db --to node-2 --wait\n  ciao move --volume data --bandwidth 50MiB\n  ciao move db --cancel",
+		Name: "move", ArgsUsage: "[INSTANCE]", Usage: "Move data to another node (operator), or a volume to another storage",
+		UsageText: "  ciao move db --to node-2 --wait\n  ciao move --volume data --bandwidth 50MiB\n  ciao move --volume data --storage ceph --wait\n  ciao move db --cancel",
 		Description: `An instance keeps its id and addresses, and takes along everything that shares its local volumes.
-A VM migrates live. Other instances keep running during the copy, and restart for its last pass.`,
+A VM migrates live. Other instances keep running during the copy, and restart for its last pass.
+With --storage, a filesystem volume moves into or out of Ceph in the same way; members may do that.`,
 		BashComplete: s.complete(ofOperator{instances}),
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "move this `VOLUME`, with the instances that use it"},
 			&cli.StringFlag{Name: "snapshot", Destination: &request.Snapshot, Usage: "move this `SNAPSHOT`"},
 			&cli.StringFlag{Name: "to", Destination: &request.To, Usage: "the target `NODE` (default chosen by the cluster)"},
+			&cli.StringFlag{Name: "storage", Destination: &storage, Usage: "move the volume to this `STORAGE`: ceph or local"},
 			&cli.BoolFlag{Name: "restart", Destination: &request.Restart, Usage: "shut a VM down for the last pass, instead of migrating it live"},
 			maxPauseFlag(&request.MaxPause),
 			bandwidthFlag(&request.Bandwidth),
 			&cli.BoolFlag{Name: "cancel", Destination: &cancel, Usage: "cancel its move; the argument may also be the id of a move"},
 		}, wait.longFlags()...),
-		Action: shown(s, operator, moves.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Move, error) {
-			request.Instance = strings.Join(args, "")
-			named := cmp.Or(request.Instance, request.Volume, request.Snapshot)
-			switch {
-			case named == "" || named != request.Instance+request.Volume+request.Snapshot:
-				return api.Move{}, terminal.Usage("give either an instance, --volume or --snapshot")
-			case cancel && (request.To != "" || request.MoveOptions != cluster.MoveOptions{}):
-				return api.Move{}, terminal.Usage("--cancel takes none of --to, --restart, --max-pause and --bandwidth")
-			case cancel:
-				return wait.cancelMove(ctx, c, request)
-			}
-			begun, err := c.CreateMove(ctx, request)
-			if err != nil {
-				return begun, instances.hint(ctx, c, request.Instance, err)
-			}
-			m, err := wait.moved(ctx, c, streams, begun)
-			if errors.Is(err, context.Canceled) && !m.Phase.Ended() {
-				tell(streams.Err, "the move continues; to cancel it: `%s move --cancel %s`", s.commandLine(), begun.ID)
-			}
-			return m, err
-		}),
+		Action: func(c *cli.Context) error { return shown(s, storage == "", moves.DetailColumns(), run)(c) },
 	})
+}
+
+func beginMove(ctx context.Context, c *client.Client, request api.NewMove, to cluster.Storage) (api.Move, error) {
+	if to == "" {
+		return c.CreateMove(ctx, request)
+	}
+	return c.ConvertVolume(ctx, request.Volume, api.Conversion{Storage: to, MaxPause: request.MaxPause})
 }
 
 // moved waits until a move is accepted or queued. With --wait, it waits until the move is done and
@@ -146,7 +159,12 @@ func (w *waitFlags) cancelMove(ctx context.Context, c *client.Client, request ap
 	} else if id == "" {
 		return api.Move{}, conflict("%s is not moving; see `ciao list moves`", request.Instance+request.Volume+request.Snapshot)
 	}
-	m, err := c.CancelMove(ctx, id)
+	m, err := c.Move(ctx, id)
+	if err == nil && m.Storage != "" && !m.Phase.Ended() {
+		m, err = c.CancelConversion(ctx, m.Subject)
+	} else if err == nil {
+		m, err = c.CancelMove(ctx, id)
+	}
 	return settled(ctx, *w, m, err, func(ctx context.Context) (api.Move, error) {
 		m, err := c.WaitMove(ctx, id, nil)
 		if m.Phase == cluster.MoveCancelled {

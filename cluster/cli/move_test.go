@@ -118,3 +118,19 @@ func TestMove(t *testing.T) {
 	expect(result(), 0, "done", "9.0 MiB", "250ms")
 	expect(ciao(t, "--admin", "list", "audit"), 0, "create-move", "cancel-move", "volume data")
 }
+
+func TestMoveToAnotherStorage(t *testing.T) {
+	parallel(t)
+	a := apiservertest.NewStill(t)
+	become(t, a)
+	a.AddCephVolume("data", apiservertest.Blue)
+	refuses(t, 2, strings.Fields("move db --storage ceph"), "needs --volume")
+	refuses(t, 2, strings.Fields("move --volume data --storage nfs"), "local or ceph")
+	refuses(t, 2, strings.Fields("move --volume data --storage ceph"), "storage.ceph")
+	if got := works(t, strings.Fields("move --volume data --storage local --timeout 1s")...); !strings.Contains(got, "storage local") {
+		t.Errorf("it prints %q", got)
+	}
+	if got := works(t, strings.Fields("move --volume data --cancel")...); !strings.Contains(got, "cancelled") {
+		t.Errorf("--cancel prints %q", got)
+	}
+}

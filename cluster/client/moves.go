@@ -17,6 +17,16 @@ func (c *Client) CreateMove(ctx context.Context, request api.NewMove) (api.Move,
 	return exchange[api.Move](ctx, c, http.MethodPost, "moves", nil, request)
 }
 
+// ConvertVolume begins to move a filesystem volume to another storage; see [Client.WaitMove].
+func (c *Client) ConvertVolume(ctx context.Context, ref string, request api.Conversion) (api.Move, error) {
+	return exchange[api.Move](ctx, c, http.MethodPost, "volumes/"+url.PathEscape(ref)+"/convert", nil, request)
+}
+
+// CancelConversion is like [Client.CancelMove] for a volume's conversion, and needs no operator.
+func (c *Client) CancelConversion(ctx context.Context, volume string) (api.Move, error) {
+	return exchange[api.Move](ctx, c, http.MethodPost, "volumes/"+url.PathEscape(volume)+"/cancel-conversion", nil, nil)
+}
+
 // Moves lists the unfinished and recent moves of the tenant's data.
 func (c *Client) Moves(ctx context.Context) ([]api.Move, error) {
 	return all[api.Move](ctx, c, "moves", nil)
@@ -28,6 +38,7 @@ func (c *Client) Move(ctx context.Context, id string) (api.Move, error) {
 }
 
 // CancelMove begins to undo a move. It fails with cluster.ErrConflict once the move is committed.
+// Only operators may call it.
 func (c *Client) CancelMove(ctx context.Context, id string) (api.Move, error) {
 	return exchange[api.Move](ctx, c, http.MethodPost, "moves/"+url.PathEscape(id)+"/cancel", nil, nil)
 }

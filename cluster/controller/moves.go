@@ -46,6 +46,42 @@ func (c *Controller) CancelMove(ctx context.Context, scope, id string) (cancelle
 	return cancelled, err
 }
 
+// ConvertVolume is [move.Convert] for a volume that the scope can see.
+func (c *Controller) ConvertVolume(ctx context.Context, scope, ref string, to cluster.Storage, maxPause cluster.Duration) (begun cluster.Move, err error) {
+	var problems cluster.Problems
+	problems.AddIf(to != cluster.StorageCeph && to != cluster.StorageLocal, "storage", "%q is not a storage backend; use local or ceph", to)
+	problems.AddIf(maxPause < 0, "max_pause", "must not be negative")
+	c.checkStorage("storage", to, &problems)
+	if err := problems.Err(); err != nil {
+		return begun, err
+	}
+	err = c.update(ctx, func(tx store.Tx) error {
+		v, err := state.Volumes.Find(tx, scope, ref)
+		if err == nil {
+			begun, err = move.Convert(tx, v, to, maxPause)
+		}
+		return err
+	})
+	return begun, err
+}
+
+// CancelConversion is [move.Cancel] for the conversion of a volume that the scope can see.
+func (c *Controller) CancelConversion(ctx context.Context, scope, ref string) (cancelled cluster.Move, err error) {
+	err = c.update(ctx, func(tx store.Tx) error {
+		v, err := state.Volumes.Find(tx, scope, ref)
+		if err != nil {
+			return err
+		}
+		m, _ := state.MoveOf(tx, v.ID)
+		if !m.Converts() {
+			return state.Conflictf("volume %s is not moving to another storage; see `ciao list moves`", state.VolumeName(v))
+		}
+		cancelled, err = move.Cancel(tx, m.ID)
+		return err
+	})
+	return cancelled, err
+}
+
 // MoveOf returns the id of the unfinished move of an instance, a volume or a snapshot, or "".
 func (c *Controller) MoveOf(id string) string {
 	m, _ := state.MoveOf(c.store.Latest(), id)

@@ -98,7 +98,7 @@ func checkResizable(r store.Reader, i cluster.Instance, to cluster.Size) error {
 		return state.Conflictf("it is being deleted")
 	case to == i.Spec.Requirements.Size():
 	case i.Replacement != "" || i.Replaces != "":
-		return state.Conflictf("it is moving to another node; wait until that has finished")
+		return state.Conflictf("it is moving to another node or storage; wait until that has finished")
 	default:
 		return state.InstanceActivities(r, i).Refuse(state.OpResize)
 	}

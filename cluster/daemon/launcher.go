@@ -156,7 +156,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		Trash:    n.trash,
 		Worker:   tasks,
 		Restored: tasks,
-		Mover:    n.mover(network, volumes, tasks),
+		Mover:    n.mover(network, volumes, disks, tasks),
 		Link:     n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
 		Secrets: client.Node{Transport: transport}.Secrets, SecretStore: n.secretStore(),
 		Login:       client.Node{Transport: transport}.Login,

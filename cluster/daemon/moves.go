@@ -13,6 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
+	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
 
@@ -24,8 +26,10 @@ func movePort(c config.Cluster) uint16 {
 	return uint16(c.Launcher.MovePort)
 }
 
+var _ move.Ceph = (*ceph.Driver)(nil)
+
 // mover assembles the node's side of moves. An isolated node listens and dials in its namespace.
-func (n node) mover(of network.NodeNetwork, volumes *local.Driver, tasks *worker.Worker) movehost.Mover {
+func (n node) mover(of network.NodeNetwork, volumes *local.Driver, shared storage.Driver, tasks *worker.Worker) movehost.Mover {
 	port := transfer.Config{
 		Node:        n.id,
 		Port:        movePort(n.Config),
@@ -39,11 +43,13 @@ func (n node) mover(of network.NodeNetwork, volumes *local.Driver, tasks *worker
 		port.Listen = namespace.Listen
 		port.Dial = func(ctx context.Context, _, address string) (net.Conn, error) { return namespace.Dial(ctx, address) }
 	}
+	images, _ := shared.(move.Ceph) // nil without Ceph
 	return move.New(move.Config{
 		Port:      transfer.New(port),
 		Volumes:   volumes,
 		Trash:     n.trash,
 		Worker:    tasks,
+		Ceph:      images,
 		Bandwidth: n.Config.Launcher.MoveBandwidthMiB << 20,
 		TimeScale: n.Config.TimeScale,
 		Logger:    n.logger,

@@ -51,6 +51,9 @@ func (l *Launcher) copyFiles(ctx context.Context, d driver.Driver, id string, re
 
 // checkVolumes refuses a copy if the carrier would mount a volume that the instance no longer has.
 func (l *Launcher) checkVolumes(instance string, attached []string) error {
+	if r, err := l.records.read(instance); err == nil && r.Converted != "" {
+		return fmt.Errorf("%w: volume %s has changed its storage since the instance last started; start the instance, and copy the files then", cluster.ErrConflict, r.Converted)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if o := l.owners[instance]; o != nil {

@@ -210,6 +210,16 @@ func (d *departure) Pause() {
 	}
 }
 
+// Unmount implements movehost.Departure.
+func (d *departure) Unmount(ctx context.Context) error {
+	for _, id := range d.instances {
+		if err := d.launcher.releaseVolumes(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Seal implements movehost.Departure. It replaces the claim, so that a Delete that is waiting for
 // it proceeds.
 func (d *departure) Seal() {
@@ -344,7 +354,7 @@ func (l *Launcher) checkStays(instance string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.departures[instance] != nil {
-		return fmt.Errorf("%w: the instance is moving to another node; try again when it has arrived", cluster.ErrConflict)
+		return fmt.Errorf("%w: the instance is moving to another node or storage; try again when it has arrived", cluster.ErrConflict)
 	}
 	return nil
 }

@@ -148,6 +148,7 @@ type site struct {
 	*node
 	engine  *carrying
 	volumes string
+	ceph    *directoryCeph
 	mover   *move.Mover // of the latest launcher
 }
 
@@ -158,12 +159,13 @@ func newSite(t *testing.T, w *world, authority *certs.Authority, kind cluster.Ki
 	require.NoError(t, err)
 	t.Cleanup(func() { volumes.Close() })
 	port := transfertest.Config(t, authority, s.id)
-	s.drivers = []driver.Driver{s.engine}
+	s.drivers, s.ceph = []driver.Driver{s.engine}, newDirectoryCeph(t)
 	s.config = func(c *launcher.Config) {
 		c.Trash, err = trash.Open(volumes, nil)
 		require.NoError(t, err)
 		tasks := worker.New(worker.Config{Volumes: volumes, Trash: c.Trash})
-		s.mover = move.New(move.Config{Port: transfer.New(port), Volumes: volumes, Trash: c.Trash, Worker: tasks})
+		s.mover = move.New(move.Config{Port: transfer.New(port), Volumes: volumes, Trash: c.Trash, Worker: tasks, Ceph: s.ceph})
+		c.Ceph = s.ceph
 		c.Storage, c.Worker, c.Restored, c.Mover, c.TimeScale, c.Statistics = volumes, tasks, tasks, s.mover, 10, time.Hour
 	}
 	s.run()

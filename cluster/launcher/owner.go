@@ -189,7 +189,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next := o.record
 	next.describe(s)
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
-	next.Halted, next.Incoming = false, false
+	next.Halted, next.Incoming, next.Converted = false, false, ""
 	if next.Arrived.Generation == s.Generation {
 		next.Heard, next.Arrived.Started = true, true // the guest has its address
 	} else {

@@ -74,6 +74,8 @@ type record struct {
 	Check cluster.HealthStatus `json:"check,omitempty"`
 
 	Halted bool `json:"halted,omitempty"` // see halt
+	// Converted names a volume whose storage has changed since the last start.
+	Converted string `json:"converted,omitempty"`
 	// Sealed only keeps older launchers from the instance; the mover has the seal itself.
 	Sealed   bool    `json:"-"`
 	Incoming bool    `json:"incoming,omitempty"` // see machine.incoming

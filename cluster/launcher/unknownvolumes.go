@@ -64,7 +64,7 @@ func (l *Launcher) hasVolume(id string) (has, doubt bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, o := range l.owners {
-		if slices.ContainsFunc(o.volumes, func(v payload.Volume) bool { return v.ID == id }) {
+		if slices.ContainsFunc(o.volumes, func(v payload.Volume) bool { return v.ID == id && v.Storage != cluster.StorageCeph }) {
 			return true, false
 		}
 	}

@@ -92,6 +92,9 @@ func (l *Launcher) keeperOf(v payload.Volume) (storage.Driver, error) {
 // makeVolume finds a volume, or makes it if it never existed.
 func (l *Launcher) makeVolume(ctx context.Context, v payload.Volume, progress func(message string)) (driver.Volume, error) {
 	keeper, err := l.keeperOf(v)
+	if err == nil && l.config.Mover != nil {
+		err = l.config.Mover.CheckStorage(v)
+	}
 	if err != nil {
 		return driver.Volume{}, err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// Moves take instances, volumes and snapshots to other nodes.
+// Moves take instances, volumes and snapshots to other nodes, and volumes to another storage.
 var Moves = Noun[api.Move]{
 	Plural:  "moves",
 	Name:    func(m api.Move) string { return m.ID },
@@ -23,8 +23,13 @@ var Moves = Noun[api.Move]{
 		"tenant, created, finished, id, sent, pause",
 	Optional: "live, evacuation, bandwidth, progress, warnings, finished, sent, pause",
 	Values: map[string]func(api.Move) string{
-		"from node":  func(m api.Move) string { return m.From },
-		"to node":    func(m api.Move) string { return m.To },
+		"from node": func(m api.Move) string { return m.From },
+		"to node": func(m api.Move) string {
+			if m.Storage != "" {
+				return "(storage " + string(m.Storage) + ")"
+			}
+			return m.To
+		},
 		"includes":   moveSet,
 		"live":       func(m api.Move) string { return Yes(m.Live) },
 		"evacuation": func(m api.Move) string { return Yes(m.Evacuation) },
@@ -109,7 +114,7 @@ func moveSet(m api.Move) string {
 // orMoving replaces an empty reason while a resource has an unfinished move.
 func orMoving(reason, move string) string {
 	if reason == "" && move != "" {
-		return "it is moving to another node"
+		return "it is moving to another node or storage"
 	}
 	return reason
 }

@@ -16,7 +16,7 @@ var movePages = nounPages[api.Move]{
 	word:     "move",
 	prefix:   "Move of ",
 	byID:     true,
-	about:    "An operator can move an instance with its data, a volume or a snapshot to another node. Unfinished and recent moves appear here.",
+	about:    "An operator can move an instance with its data, a volume or a snapshot to another node, and a member can move a volume to another storage. Unfinished and recent moves appear here.",
 	columns:  "name, phase, from node, to node, progress, age",
 	buttons:  cancelButton,
 	omit:     []string{"warnings"},
@@ -35,6 +35,9 @@ func cancelButton(r *request, m api.Move) []button {
 	if !m.Cancellable() {
 		return nil
 	}
+	if m.Storage != "" {
+		return []button{{Label: "Cancel move", Path: r.Path("volumes", m.Subject, "cancel-conversion"), Post: true, operation: "cancel-conversion"}}
+	}
 	return []button{{Label: "Cancel move", Path: r.Path("moves", m.ID, "cancel"), Post: true, operation: "cancel-move"}}
 }
 
@@ -49,6 +52,8 @@ func moveButton(r *request, plural, id, node, move string) []button {
 func (s *Site) moveRoutes() {
 	movePages.register(s)
 	s.action("/t/{tenant}/moves/{ref}/cancel", cancelMove, movePages.detail)
+	s.form("/volumes/{ref}/convert", convertVolumeForm, convertVolume)
+	s.action("/t/{tenant}/volumes/{ref}/cancel-conversion", cancelConversion, volumePages.detail)
 	for _, kind := range []movable{"instance", "volume", "snapshot"} {
 		s.form("/"+string(kind)+"s/{ref}/move", kind.form, kind.move)
 	}
@@ -205,7 +210,9 @@ func (r *request) movesOf(node string) ([]nodeMove, error) {
 	names := r.names(ids...)
 	return mapped(all, func(m api.Move) nodeMove {
 		row := nodeMove{Move: m, TenantName: named(m.Tenant, names), Leaves: m.From == node, Peer: named(m.From, names)}
-		if row.Leaves {
+		if m.Storage != "" {
+			row.Peer = "storage " + string(m.Storage)
+		} else if row.Leaves {
 			row.Peer = named(m.To, names)
 		}
 		row.Address, row.Note = pathIn(row.TenantName, "moves", m.ID), cmp.Or(nouns.MoveProgress(m), named(m.Reason, names))

@@ -46,3 +46,16 @@ func TestMoveAndCancel(t *testing.T) {
 		t.Errorf("after the cancellation: %+v", m)
 	}
 }
+
+func TestOwnerConvertsAVolume(t *testing.T) {
+	t.Parallel()
+	c := webtest.NewStill(t)
+	c.AddCephVolume("data", apiservertest.Blue)
+	owner := database{c.AsOwner(apiservertest.Blue), c, t}
+
+	form := owner.follow(owner.Get("/t/blue/volumes/data"), "Change storage…").Expect(t, 200, "move --volume data --storage local")
+	checkPage(t, "owner", form)
+	owner.press(form, "Move").Expect(t, 200, "Move of volume data", "storage local")
+	id := c.AdvanceMove(func(m *cluster.Move) { m.Reason = "waiting for backup nightly" })
+	owner.press(owner.Get("/t/blue/moves/"+id).Expect(t, 200, "backup nightly"), "Cancel move").Expect(t, 200, "is being cancelled")
+}

@@ -42,6 +42,7 @@ func volumeButtons(r *request, v api.Volume) (buttons []button) {
 		return buttons
 	}
 	buttons = append(buttons, moveButton(r, "volumes", v.ID, v.Node, v.Move)...)
+	buttons = append(buttons, convertButton(r, v)...)
 	return append(buttons, button{Label: "Grow or edit", Path: r.Path("volumes", v.ID, "edit"), operation: "configure-volume"})
 }
 

@@ -45,6 +45,18 @@ func (a *API) AddMovableVolumes(name string, tenants ...string) {
 	})
 }
 
+// AddCephVolume is like [API.AddMovableVolumes] for one file system in Ceph.
+func (a *API) AddCephVolume(name, tenant string) {
+	a.t.Helper()
+	a.AddMovableVolumes(name, tenant)
+	a.Change(func(tx store.Tx) error {
+		v, _ := state.PeekVolume(tx, tenant, name)
+		n, err := state.Nodes.Get(tx, v.Node)
+		v.Storage, v.Node, v.Made, n.Storages = cluster.StorageCeph, "", true, []cluster.Storage{cluster.StorageCeph}
+		return errors.Join(err, state.Volumes.Put(tx, v), state.Nodes.Put(tx, n))
+	})
+}
+
 // AdvanceMove waits for an unfinished move, changes it in place of the control loop, and returns
 // its id.
 func (a *API) AdvanceMove(change func(*cluster.Move)) string {

@@ -80,7 +80,7 @@ func (w worker) awaitTurn(ctx context.Context, m cluster.Move) error {
 
 // obstacleOf returns what a pending move waits for. A refusal is no obstacle: open records it.
 func (w worker) obstacleOf(r store.Reader, m cluster.Move) obstacle {
-	c, err := gather(r, m.Subject, m.ID)
+	c, err := setOf(r, m)
 	if _, overtaken := current(r, m); err != nil || overtaken != nil || stranded(r, m) {
 		return obstacle{}
 	}
@@ -110,11 +110,15 @@ func (s *session) open(tx store.Tx, m *cluster.Move) (err error) {
 	if s.obstacleOf(tx, *m).reason != "" {
 		return nil
 	}
-	s.set, err = gather(tx, m.Subject, m.ID)
+	s.set, err = setOf(tx, *m)
 	switch {
 	case err != nil:
 	case s.set.from != m.From:
 		err = fmt.Errorf("%s has left node %s meanwhile", m.Name, nodeName(tx, m.From))
+	case m.Converts():
+		if err = s.set.checkConverter(tx, m.Storage); err == nil {
+			err = s.set.takeOver(tx)
+		}
 	default:
 		if err = checkSource(tx, m.From); err == nil {
 			t := newTargets(tx, s.Overcommit, s.set, m.ID)
@@ -187,12 +191,15 @@ func (s *session) verify(r store.Reader, attempt string) (moveSet, error) {
 	case !connected(r, m.To):
 		return moveSet{}, notConnected(r, m.To)
 	}
-	c, err := gather(r, m.Subject, m.ID)
+	c, err := setOf(r, m)
 	if err != nil {
 		return c, err
 	}
 	if err := c.changedFrom(s.set); err != nil {
 		return c, err
+	}
+	if m.Converts() {
+		return c, c.checkConverter(r, m.Storage)
 	}
 	if err = newTargets(r, s.Overcommit, c, m.ID).check(m.To, false); m.Chosen {
 		err = cluster.WithCause(err, cluster.CauseChanged) // the next attempt chooses again
@@ -217,19 +224,29 @@ func (s *session) advance(ctx context.Context, change func(store.Tx, *cluster.Mo
 	return err
 }
 
-// transfer returns when the target has a whole copy, and the source is sealed. Only calls and waits
-// use steps, because the outcome of a cancelled transaction is unknown.
-func (s *session) transfer(ctx, steps context.Context) (result task.Result, err error) {
+// begin opens the attempt's session on its nodes.
+func (s *session) begin(ctx context.Context) (task.Result, error) {
 	from, to := s.move.From, s.move.To
 	ticket := task.Ticket{From: from, To: to, Secret: rand.Text()}
-	if result, err = s.call(steps, s.move, to, task.Move{Step: task.MoveExpect, Ticket: ticket, MoveSet: s.sent}, nil); err != nil {
+	begin := task.Move{Step: task.MoveBegin, Ticket: ticket, MoveSet: s.sent, Options: s.move.Options}
+	if s.move.Converts() {
+		begin.Storage, begin.Tokens = s.move.Storage, map[string]uint64{s.move.Subject: s.set.volumes[0].Token}
+		return s.call(ctx, s.move, from, begin, nil)
+	}
+	result, err := s.call(ctx, s.move, to, task.Move{Step: task.MoveExpect, Ticket: ticket, MoveSet: s.sent}, nil)
+	if err != nil {
 		return result, err
 	}
 	source, _ := state.Nodes.Get(s.Store.Latest(), from)
 	target, _ := state.Nodes.Get(s.Store.Latest(), to)
-	begin := task.Move{Step: task.MoveBegin, Ticket: ticket, MoveSet: s.sent, Options: s.move.Options}
 	begin.Address = netip.AddrPortFrom(addressOf(target, source), result.Port)
-	if result, err = s.call(steps, s.move, from, begin, nil); err != nil {
+	return s.call(ctx, s.move, from, begin, nil)
+}
+
+// transfer returns when the target has a whole copy, and the source is sealed. Only calls and waits
+// use steps, because the outcome of a cancelled transaction is unknown.
+func (s *session) transfer(ctx, steps context.Context) (result task.Result, err error) {
+	if result, err = s.begin(steps); err != nil {
 		return result, err
 	}
 	err = s.advance(ctx, func(_ store.Tx, m *cluster.Move, _ moveSet) error {

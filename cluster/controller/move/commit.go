@@ -55,6 +55,9 @@ func commit(tx store.Tx, m *cluster.Move, c moveSet, result task.Result) error {
 	for _, warning := range result.Warnings[:min(len(result.Warnings), cluster.MaxProblems)] {
 		m.Warnings = append(m.Warnings, state.Clip(warning))
 	}
+	if m.Converts() {
+		return switchStorage(tx, *m, c)
+	}
 	explanation, now := "an operator moved it from node "+nodeName(tx, m.From), time.Now().UTC()
 	err := errors.Join(
 		state.SerializeTenant(tx, m.Tenant),
@@ -115,6 +118,9 @@ func settleArrival(tx store.Tx, m cluster.Move, back bool) error {
 		edit(tx, state.Instances, m.Instances, func(i *cluster.Instance) bool {
 			if back && i.Arriving == m.ID {
 				takeBack(i, time.Now().UTC())
+				if running(*i) && state.HasCephFiles(tx, i.ID) { // it must mount them with their new tokens
+					i.Generation++
+				}
 			}
 			return settle(&i.Arriving, &i.Node)
 		}),
@@ -193,6 +199,8 @@ func lose(tx store.Tx, m *cluster.Move, node string) error {
 		m.Phase, m.Attempt = cluster.MoveFailed, ""
 		blame(m, failure)
 		return end(tx, m)
+	case m.Phase == cluster.MoveCommitted && m.Converts():
+		return switchBack(tx, m, failure)
 	case m.Phase == cluster.MoveCommitted && node == m.From: // the target has a whole copy
 		return nil
 	case m.Phase == cluster.MoveCommitted && !state.NodeGone(tx, m.From):

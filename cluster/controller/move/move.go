@@ -6,6 +6,9 @@
 //	Expect → Begin → Copy → Finish → commit → Install → Drop → Forget
 //	└── on failure: Release, Discard ──┘
 //
+// A conversion ([Convert]) takes a volume to another storage. One node is its source and target,
+// so it has no Expect, Discard or Forget.
+//
 // # What is guaranteed
 //
 //   - The store names the only node that may run an instance. The source is released only after the
@@ -99,7 +102,7 @@ func Preview(r store.Reader, overcommit cluster.Overcommit, request Request) (m 
 	if m.To, err = newTargets(r, overcommit, c, m.ID).resolve(m); err != nil {
 		return m, err
 	}
-	if m.Reason = c.obstacle(r).reason; sending(r, m.From) >= movesPerNode {
+	if m.Reason = c.obstacle(r).reason; sending(r, m) >= movesPerNode {
 		m.Reason = "waiting for other moves from node " + nodeName(r, m.From)
 	}
 	return m, nil
@@ -107,10 +110,10 @@ func Preview(r store.Reader, overcommit cluster.Overcommit, request Request) (m 
 
 var errUnsettled = state.Conflictf("the store was restored from a backup, and may not know where data is; run `ciao store settle` first")
 
-// sending counts the moves that hold or await one of a node's slots.
-func sending(r store.Reader, node string) (count int) {
+// sending counts the moves that hold or await one of the slots that a new move needs.
+func sending(r store.Reader, next cluster.Move) (count int) {
 	for m := range state.UnfinishedMoves(r) {
-		if m.From == node && m.Phase != cluster.MoveCommitted {
+		if queueOf(m) == queueOf(next) && m.Phase != cluster.MoveCommitted {
 			count++
 		}
 	}
@@ -124,6 +127,8 @@ func Cancel(tx store.Tx, id string) (cluster.Move, error) {
 	switch {
 	case err != nil:
 		return m, err
+	case m.Converts() && (m.Phase == cluster.MoveCommitted || m.Phase == cluster.MoveDone):
+		return m, state.Conflictf("%s is already in storage %s; to take it back, move it again", m.Name, m.Storage)
 	case m.Phase == cluster.MoveCommitted, m.Phase == cluster.MoveDone:
 		return m, state.Conflictf("%s already belongs to node %s; to take it back, move it to node %s", m.Name, nodeName(tx, m.To), nodeName(tx, m.From))
 	case m.Phase == cluster.MoveFailed:
@@ -141,18 +146,21 @@ func Cancel(tx store.Tx, id string) (cluster.Move, error) {
 // end records the outcome of a move. Unless it is committed or cancelled, m.Reason says why it has
 // failed. That may describe nodes, so only the operator's event has it.
 func end(tx store.Tx, m *cluster.Move) error {
-	from, to := nodeName(tx, m.From), nodeName(tx, m.To)
+	route := fmt.Sprintf("from node %s to node %s", nodeName(tx, m.From), nodeName(tx, m.To))
+	if m.Converts() {
+		route = "to storage " + string(m.Storage)
+	}
 	event := cluster.Event{Severity: cluster.Info, Node: m.From}
 	switch {
 	case m.Phase == cluster.MoveCommitted:
 		m.Phase, m.Reason, m.Cause = cluster.MoveDone, "", ""
-		event.Reason, event.Message = "MoveDone", fmt.Sprintf("The move of %s from node %s to node %s is done.", m.Name, from, to)
+		event.Reason, event.Message = "MoveDone", fmt.Sprintf("The move of %s %s is done.", m.Name, route)
 	case m.Cancelling:
 		m.Phase, m.Reason, m.Cause = cluster.MoveCancelled, "", ""
-		event.Reason, event.Message = "MoveCancelled", fmt.Sprintf("The move of %s from node %s to node %s was cancelled.", m.Name, from, to)
+		event.Reason, event.Message = "MoveCancelled", fmt.Sprintf("The move of %s %s was cancelled.", m.Name, route)
 	default:
 		m.Phase, event.Severity = cluster.MoveFailed, cluster.Warning
-		event.Reason, event.Message = "MoveFailed", fmt.Sprintf("The move of %s from node %s to node %s has failed: %s", m.Name, from, to, m.Reason)
+		event.Reason, event.Message = "MoveFailed", fmt.Sprintf("The move of %s %s has failed: %s", m.Name, route, m.Reason)
 	}
 	m.Progress, m.Left, m.Finished = cluster.CopyProgress{}, 0, time.Now().UTC()
 	return errors.Join(state.Moves.Put(tx, *m), state.PutEvent(tx, event))

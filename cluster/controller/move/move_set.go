@@ -28,7 +28,7 @@ type moveSet struct {
 
 	instances []cluster.Instance // on the source
 	unplaced  []cluster.Instance // without a node; they will follow the others
-	volumes   []cluster.Volume   // local ones
+	volumes   []cluster.Volume   // local ones, or the one that is converted
 	disks     []cluster.Volume   // of its instances, in shared storage
 	snapshots []cluster.Snapshot
 	// the services and jobs that claim its volumes, as instances with only a name and a workload
@@ -37,6 +37,14 @@ type moveSet struct {
 }
 
 var errSubjectGone = state.Conflictf("it was deleted during the move; if an update has replaced it, move the new instance")
+
+// setOf returns the present resources of a stored move.
+func setOf(r store.Reader, m cluster.Move) (moveSet, error) {
+	if m.Converts() {
+		return gatherConversion(r, m)
+	}
+	return gather(r, m.Subject, m.ID)
+}
 
 // gather collects the resources that move with a subject, for the move with the given id. It adds
 // no row to a transaction's read set. It returns ErrNotFound if the subject of a new move does not
@@ -93,7 +101,10 @@ func (c moveSet) ids() []string {
 func (c moveSet) list(m *cluster.Move) {
 	m.Instances, m.Volumes, m.Snapshots = idsOf(state.Instances, c.instances), idsOf(state.Volumes, c.volumes), idsOf(state.Snapshots, c.snapshots)
 	m.Warnings = nil
-	if warning := c.scratchWarning(); warning != "" {
+	if m.Storage == cluster.StorageCeph {
+		m.Warnings = []string{fmt.Sprintf("in Ceph, its size of %d MiB is a hard limit, which `ciao update volume --size` raises", c.volumes[0].SizeMiB)}
+	}
+	if warning := c.scratchWarning(); warning != "" && !m.Converts() {
 		m.Warnings = append(m.Warnings, warning)
 	}
 	if c.staying > 0 {

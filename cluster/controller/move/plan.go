@@ -53,18 +53,27 @@ func plan(m cluster.Move, restored bool) action {
 	return attempt
 }
 
+// A queue is a set of slots. Conversions have their own, so that tenants cannot delay an operator's
+// moves.
+type queue struct {
+	node     string
+	converts bool
+}
+
+func queueOf(m cluster.Move) queue { return queue{m.From, m.Converts()} }
+
 // admit returns the unfinished moves that get a worker: all that have begun, and the oldest others
 // for which their source has a slot. It sorts moves.
 func admit(moves []cluster.Move) (admitted []cluster.Move) {
 	slices.SortFunc(moves, func(a, b cluster.Move) int {
 		return cmp.Or(cmp.Compare(min(b.Attempts, 1), min(a.Attempts, 1)), a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	})
-	sending := map[string]int{}
+	sending := map[queue]int{}
 	for _, m := range moves {
 		if m.Phase != cluster.MoveCommitted {
-			sending[m.From]++
+			sending[queueOf(m)]++
 		}
-		if m.Attempts > 0 || sending[m.From] <= movesPerNode {
+		if m.Attempts > 0 || sending[queueOf(m)] <= movesPerNode {
 			admitted = append(admitted, m)
 		}
 	}

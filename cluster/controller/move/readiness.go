@@ -57,7 +57,7 @@ func (c moveSet) check(r store.Reader, move string) error {
 func (c moveSet) checkRunsOnce() error {
 	for _, i := range c.instances {
 		if runsOnce(i) {
-			return state.Conflictf("instance %s runs only once, so it cannot continue on another node; wait until it has ended, or stop it", i.Name)
+			return state.Conflictf("instance %s runs only once, so a move cannot restart it; wait until it has ended, or stop it", i.Name)
 		}
 	}
 	return nil

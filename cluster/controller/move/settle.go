@@ -118,6 +118,9 @@ func (w worker) tellSource(ctx context.Context, m cluster.Move, step task.MoveSt
 
 // tellTarget makes a few attempts at a step that only frees space on the target.
 func (w worker) tellTarget(ctx context.Context, m cluster.Move, step task.MoveStep) {
+	if m.Converts() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, patienceWithTarget)
 	defer cancel()
 	for pause := firstPause; pause < longestPause && connected(w.Store.Latest(), m.To); pause *= 4 {
@@ -180,7 +183,9 @@ func (w worker) install(ctx context.Context, m cluster.Move) error {
 	refusals := 0
 	err := w.insist(ctx, m, m.To, step, func(err error) error {
 		reason := "the target has yet to install its copy: " + err.Error()
-		if view := w.Store.Latest(); !connected(view, m.To) {
+		if view := w.Store.Latest(); !connected(view, m.To) && m.Converts() {
+			reason += "; if it will not return, `ciao evacuate --lost --restore " + nodeName(view, m.To) + "` undoes the move"
+		} else if !connected(view, m.To) {
 			reason += "; if it will not return, `ciao evacuate --lost --restore " + nodeName(view, m.To) + "` gives the data back to the source"
 		}
 		if !task.IsInterrupted(err) {
@@ -213,7 +218,7 @@ func (w worker) giveUpInstalling(ctx context.Context, m cluster.Move, failure er
 	switch sealed := slices.ContainsFunc(listed.Attempts, func(a task.Attempt) bool { return a.ID == m.Attempt }); {
 	case err == nil && !sealed && state.Restored(w.Store.Latest()): // the move was completed after the backup
 		return errInstalled
-	case err != nil || !sealed:
+	case err != nil || !sealed, m.Converts(): // a conversion only goes forward
 		return nil
 	}
 	switch discarded, err := w.call(ctx, m, m.To, task.Move{Step: task.MoveDiscard}, nil); {

@@ -53,7 +53,7 @@ func newTargets(r store.Reader, overcommit cluster.Overcommit, c moveSet, move s
 		}
 	}
 	for other := range state.UnfinishedMoves(r) {
-		if other.ID == move || other.Phase == cluster.MoveCommitted {
+		if other.ID == move || other.Converts() || other.Phase == cluster.MoveCommitted {
 			continue
 		}
 		for _, id := range other.Instances {

@@ -223,8 +223,13 @@ func (r *Reconciler) inspectMoved(node string, part payload.Inventory) {
 		r.edits = append(r.edits, edit{cost: store.MaxOperations, apply: func(tx store.Tx) (func(), error) { return r.inquire(tx, node, claim) }})
 	}
 	for id, token := range part.Tokens {
-		if isNewer(view, id, token) {
+		switch {
+		case !isNewer(view, id, token):
+		case slices.Contains(part.Volumes, id):
 			judge(func(q *inquiry) error { return q.volume(id, token) })
+		case !state.Volumes.Peek(view, id).Shared():
+			// It is mounted from Ceph. adoptTokens needs its token once the store has learned that.
+			r.inspectAgain(node)
 		}
 	}
 	for _, id := range part.Waiting {

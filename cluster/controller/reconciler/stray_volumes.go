@@ -32,6 +32,7 @@ func (r *Reconciler) inspectVolumes(node string, ids []string, tokens map[string
 		case err == nil && v.State == cluster.VolumeLost && v.Node == node:
 			r.recoverVolume(id)
 		case isNewer(r.store.Latest(), id, tokens[id]):
+		case v.Shared() && tokens[id] > v.Converted: // package collect records its conversion
 		case isStray(r.store.Latest(), node, id) && len(unknown) < maxStrays:
 			unknown, rowless = append(unknown, id), rowless || err != nil
 		}
@@ -72,7 +73,7 @@ func isStray(r store.Reader, node, id string) bool {
 }
 
 func superseded(v cluster.Volume, node string) bool {
-	return v.Made && !v.Shared() && !v.Ephemeral && v.Node != node
+	return v.Made && (!v.Shared() || v.Converted > 0) && !v.Ephemeral && v.Node != node
 }
 
 // leaveStrays records once that a node keeps volumes that a restored store does not know.

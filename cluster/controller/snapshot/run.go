@@ -161,7 +161,7 @@ func (l runner) take(ctx context.Context, id string) error {
 
 // postpone makes a snapshot wait for a move of its data.
 func (l runner) postpone(ctx context.Context, id string) error {
-	const reason = "its data is moving to another node"
+	const reason = "its data is moving to another node or storage"
 	defer loop.Sleep(ctx, retryMoved)
 	return l.change(ctx, id, take, func(tx store.Tx, s cluster.Snapshot) error {
 		if s.Reason == reason {

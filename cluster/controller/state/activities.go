@@ -76,7 +76,7 @@ func (a Activities) find(kind activity) *Conflict {
 		return &Conflict{"the restore of " + a.title, true,
 			fmt.Errorf("%w: %s %w; run `ciao rollback %[2]s --retry`, or delete it", cluster.ErrConflict, a.title, ErrRestoreFailed)}
 	case kind == arriving && a.arriving:
-		return &Conflict{"the arrival of " + a.title, false, Conflictf("%s is moving to another node; try again when it has arrived", a.title)}
+		return &Conflict{"the arrival of " + a.title, false, Conflictf("%s is moving to another node or storage; try again when it has arrived", a.title)}
 	case kind == resuming && a.resuming, kind == startingAfterMove && a.starting && a.justMoved():
 		return &Conflict{"the start of " + a.title, false, Conflictf("%s has just moved to another node; try again when it has resumed", a.title)}
 	case kind == resizing && a.resizing:

@@ -20,6 +20,7 @@ const (
 	OpMove                        // begin to move to another node
 	OpFinishMove                  // stop a moving container for the last pass
 	OpEvacuate                    // conclude that data cannot leave an evacuated node
+	OpConvert                     // move a volume to another storage; OpMove applies, too
 	operationCount
 )
 
@@ -51,6 +52,7 @@ var conflicts = [operationCount][activityCount]rule{
 	OpMove:       {wait, block, allow, wait, allow, wait, allow, wait},
 	OpFinishMove: {allow, allow, allow, allow, allow, allow, allow, wait},
 	OpEvacuate:   {wait, wait, wait, allow, allow, wait, allow, allow},
+	OpConvert:    {allow, allow, allow, allow, allow, allow, refuse, allow},
 }
 
 // Refuse returns ErrConflict if an activity rules out a request for the operation.

@@ -40,3 +40,10 @@ func MoveOf(r store.Reader, id string) (cluster.Move, bool) {
 	}
 	return cluster.Move{}, false
 }
+
+// SetStorage records the outcome of the conversion with the given token, which ran on a node.
+func SetStorage(v *cluster.Volume, to cluster.Storage, node string, token uint64) {
+	if v.Storage, v.Node, v.Converted = to, node, token; v.Shared() {
+		v.Node = ""
+	}
+}

@@ -132,6 +132,9 @@ var migrations = []store.Migration{
 	// It adds the tables of a CA's rotation. An older controller could not read a file with several
 	// CA keys.
 	{Number: 21, Name: "rotation", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds file systems in Ceph, and conversions. An older controller would take a conversion
+	// for a move between nodes.
+	{Number: 22, Name: "conversions", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -246,8 +246,12 @@ func (c Copy) choosePart(ref string) (cluster.Part, error) {
 	return cluster.Part{}, fmt.Errorf("%w: %s has %d parts; choose one with --part: %s", cluster.ErrInvalid, c.Title, len(names), strings.Join(names, ", "))
 }
 
-// local reports whether only the copy's node can read a part.
+// local reports whether only the copy's node can read a part. The part of a restore names the
+// storage of its target, which for a file system may differ from the copy's.
 func (c Copy) local(p cluster.Part) bool {
+	if at := slices.IndexFunc(c.Parts, func(own cluster.Part) bool { return own.ID == p.ID }); at >= 0 && p.ID != "" {
+		p = c.Parts[at]
+	}
 	return c.Source.Backup == "" && p.Storage != cluster.StorageCeph
 }
 

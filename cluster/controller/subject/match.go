@@ -149,6 +149,7 @@ func (m *matching) addVolume(v cluster.Volume) error {
 		return fmt.Errorf("%w: volume %s cannot hold the %s in %s", cluster.ErrInvalid, name, part.Content, c.Title)
 	case c.Source.Backup == "" && v.Content == "" && v.Storage == "":
 		v.Storage = part.Storage
+	case c.Source.Snapshot != "" && part.Content == cluster.ContentFiles: // nodes copy files between storages
 	case c.Source.Backup == "" && v.Shared() == c.local(part):
 		return fmt.Errorf("%w: volume %s and %s are in different storages; use `ciao create volume --from`", cluster.ErrInvalid, name, c.Title)
 	}

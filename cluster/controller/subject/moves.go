@@ -53,7 +53,7 @@ func (l Live) Delay(r store.Reader) error {
 		first = cmp.Or(first, state.InstanceActivities(r, i).Delay(state.OpCapture))
 	}
 	if first != nil {
-		return state.Conflictf("its data is moving to another node")
+		return state.Conflictf("its data is moving to another node or storage")
 	}
 	return nil
 }
@@ -79,12 +79,15 @@ func CheckNotMoved(capture task.Capture, node string) func(store.Reader) error {
 		for id, m := range movesOf(r, capture) {
 			i, _ := state.PeekInstance(r, id)
 			v := state.Volumes.Peek(r, id)
-			if m.From == node && (i.Node == m.To || v != nil && v.Node == m.To) {
+			if m.From == node && !m.Converts() && (i.Node == m.To || v != nil && v.Node == m.To) {
 				return state.Conflictf("its data has moved to another node meanwhile; try again")
 			}
 		}
 		for _, part := range capture.Volumes {
 			v, _ := state.Volumes.Get(r, part.Volume)
+			if v.Converted > 0 && v.Shared() != (part.Storage == cluster.StorageCeph) {
+				return state.Conflictf("volume %s has moved to another storage meanwhile; try again", state.VolumeName(v))
+			}
 			i, running := state.RunningUser(r, v, "")
 			if !running {
 				i, _ = state.PeekInstance(r, v.Instance)

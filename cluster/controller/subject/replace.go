@@ -145,8 +145,12 @@ func (p *replacement) prepareVolume(part cluster.Part) error {
 	if err := p.checkPlace(title, v.Node, part); err != nil {
 		return err
 	}
-	if p.c.local(part) {
+	switch n := state.Nodes.Peek(p.tx, p.c.Node); {
+	case !p.c.local(part):
+	case !v.Shared():
 		v.Node = p.c.Node
+	case n != nil && !state.Handles(*n, v):
+		return state.Conflictf("%s is in Ceph, which the node of %s cannot use; ask an operator to run `ciao move --snapshot`", title, p.c.Title)
 	}
 	v.Content, v.Storage, v.SizeMiB = part.Content, part.Storage, max(v.SizeMiB, part.SizeMiB)
 	p.users = append(p.users, v.Users()...)

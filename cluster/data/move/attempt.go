@@ -24,7 +24,10 @@ import (
 //	ID/volumes/VOLUME/      on the target: the staged data, which Install renames
 //	ID/snapshots/SNAPSHOT/
 //	ID/instances/INSTANCE/  own data, in the layout of the worker's waiting area
+//	ID/converted            a link whose text is a volume's id; Ceph may have its mount or staged image
 const (
+	convertedLink = "converted"
+
 	recordFile   = "attempt.json"
 	preparedFile = "mark"
 	volumesDir   = "volumes"
@@ -36,7 +39,11 @@ type record struct {
 	task.Attempt
 	Outgoing bool     `json:"outgoing,omitempty"` // this node is the source
 	VMs      []string `json:"vms,omitempty"`      // ids of the instances that a driver.Migrator sends
+	// a conversion's new copy is in place, and its instances are no longer frozen
+	Switched bool `json:"switched,omitempty"`
 }
+
+func (r record) converts() bool { return r.Storage != "" }
 
 // attempt is a node's state of an attempt. Its session owns it until ended is closed; afterwards
 // the holder of its lock in Mover.settling does. The owner changes the first group of fields only
@@ -54,6 +61,8 @@ type attempt struct {
 	cancel context.CancelCauseFunc // of the session; nil for a recovered attempt
 	ended  chan struct{}
 	calls  chan *call // the source's next steps
+
+	received chan struct{} // closed when a conversion no longer writes to its copy; may be nil
 }
 
 func (m *Mover) area() string { return m.config.Volumes.AreaPath(worker.MovesArea) }
@@ -62,6 +71,12 @@ func (m *Mover) area() string { return m.config.Volumes.AreaPath(worker.MovesAre
 func (m *Mover) newAttempt(step task.Move) (*attempt, error) {
 	a := &attempt{directory: filepath.Join(m.area(), step.Attempt)}
 	a.Attempt = task.Attempt{ID: step.Attempt, From: step.Ticket.From, To: step.Ticket.To, Volumes: localVolumes(step.MoveSet)}
+	if a.Storage = step.Storage; a.converts() {
+		if len(step.MoveSet.Volumes) != 1 || a.Storage != cluster.StorageCeph && a.Storage != cluster.StorageLocal {
+			return nil, fmt.Errorf("%w: a conversion needs one volume and a known storage", cluster.ErrInvalid)
+		}
+		a.Volumes = a.Volumes[:1]
+	}
 	for _, i := range step.MoveSet.Instances {
 		a.Instances = append(a.Instances, i.Start.Instance)
 	}
@@ -132,7 +147,13 @@ func (m *Mover) erase(a *attempt) error {
 	if err := a.unlink(recordFile); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(a.directory); err != nil {
+	if exists(a.path(convertedLink)) {
+		m.update(func() {
+			if m.life.Err() == nil {
+				m.group.Go(func() { m.sweep(a) })
+			}
+		})
+	} else if err := os.RemoveAll(a.directory); err != nil {
 		return err
 	}
 	m.update(func() { delete(m.attempts, a.ID) })

@@ -11,6 +11,10 @@ import (
 
 // begin finds the data, and offers it to the target.
 func (s *source) begin(ctx context.Context) (result task.Result, err error) {
+	s.progress.report = func(p cluster.CopyProgress) { s.current.Load().report(p) }
+	if s.attempt.converts() {
+		return result, s.beginConversion(ctx)
+	}
 	if s.link, err = s.config.Port.Connect(ctx, s.request.Attempt, s.request.Ticket, s.request.Address); err != nil {
 		return result, err
 	}

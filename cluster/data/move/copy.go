@@ -41,11 +41,17 @@ func (s *source) freeze(ctx context.Context) error {
 	if s.attempt.departure != nil {
 		return nil
 	}
-	departure, err := s.host.Freeze(ctx, s.request.MoveSet.Instances, localVolumes(s.request.MoveSet), s.attempt.cancel)
+	volumes := localVolumes(s.request.MoveSet)
+	if s.attempt.converts() {
+		volumes = s.attempt.Volumes
+	}
+	departure, err := s.host.Freeze(ctx, s.request.MoveSet.Instances, volumes, s.attempt.cancel)
 	if err != nil {
 		return err
 	}
-	s.attempt.departure = departure
+	if s.attempt.departure = departure; s.attempt.converts() {
+		return nil
+	}
 	now, err := s.survey(ctx, s.request.MoveSet)
 	if err == nil && !now.same(s.manifest) {
 		return cluster.WithCause(fmt.Errorf("%w: an instance was started or stopped during the move; try again", cluster.ErrConflict), cluster.CauseInterrupted)
@@ -63,7 +69,6 @@ type directoryCopy struct {
 }
 
 func (s *source) openCopies(ctx context.Context) error {
-	s.progress.report = func(p cluster.CopyProgress) { s.current.Load().report(p) }
 	for n, p := range s.manifest.Parts {
 		s.progress.expect(p.VM, p.Bytes)
 		if p.VM != "" {

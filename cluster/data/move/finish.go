@@ -104,7 +104,10 @@ func (s *source) finish(ctx context.Context) (result task.Result, err error) {
 			s.warnings = append(s.warnings, fmt.Sprintf("%s: sockets and devices are not copied, such as %.100q (%d in all)", c.name, c.last.Example, c.last.Skipped))
 		}
 	}
-	result.Stored, result.Warnings = s.link.Sent(), s.warnings
+	result.Stored, result.Warnings = s.converted.Load(), s.warnings
+	if s.link != nil {
+		result.Stored = s.link.Sent()
+	}
 	return result, nil
 }
 
@@ -112,7 +115,9 @@ func (s *source) finish(ctx context.Context) (result task.Result, err error) {
 func (s *source) pause() {
 	s.pausing.Do(func() {
 		s.paused.Store(new(time.Now()))
-		s.link.Limit(0)
+		if s.link != nil {
+			s.link.Limit(0)
+		}
 		s.attempt.departure.Pause()
 	})
 }
@@ -148,6 +153,7 @@ func (s *source) lastPass(ctx context.Context, stopped bool) error {
 	close(s.proceed)
 	var passes errgroup.Group
 	passes.SetLimit(parallelPasses)
+	passes.Go(func() error { return s.attempt.departure.Unmount(ctx) }) // the target's fence would discard cached writes
 	for _, c := range s.copies {
 		s.progress.setStep("copying the last changes")
 		passes.Go(func() error {

@@ -80,6 +80,8 @@ func (m manifest) bytes() (sum int64) {
 	return sum
 }
 
+func (m manifest) mib() int64 { return (m.bytes() + 1<<20 - 1) >> 20 }
+
 // same reports whether two surveys have found the same data in the same places.
 func (m manifest) same(other manifest) bool {
 	return slices.EqualFunc(m.Parts, other.Parts, func(a, b part) bool { return a.origin == b.origin }) &&

@@ -35,6 +35,7 @@ type Config struct {
 	Volumes *local.Driver
 	Trash   *trash.Trash
 	Worker  *worker.Worker
+	Ceph    Ceph // nil if the node does not use Ceph
 
 	Bandwidth int64        // bytes per second of a move without its own limit; zero is unlimited
 	TimeScale float64      // multiplies every deadline; default 1
@@ -113,7 +114,7 @@ func (m *Mover) open(a *attempt, session func(context.Context) error) error {
 		return interrupted("the launcher of %s is stopping", m.host.Name())
 	}
 	for _, other := range m.attempts {
-		if other.ID == a.ID || !other.placed && other.overlaps(a.Attempt) {
+		if other.ID == a.ID || !other.placed && !other.Dropped && other.overlaps(a.Attempt) {
 			return interrupted("%s has yet to clean up after an earlier move of the same data; try again", m.host.Name())
 		}
 	}
@@ -167,7 +168,9 @@ func (m *Mover) list() (all []task.Attempt) {
 		if listed.From == "" { // a directory without a record, which is being removed
 			continue
 		}
-		if a.Outgoing && a.prepared { // a Delete overrides the seal
+		if a.Switched {
+			listed.Instances = nil
+		} else if a.Outgoing && a.prepared { // a Delete overrides the seal
 			listed.Instances = slices.DeleteFunc(slices.Clone(listed.Instances), func(id string) bool { return !a.departure.Has(id) })
 		}
 		all = append(all, listed)

@@ -46,6 +46,9 @@ func (m *Mover) Recover(ctx context.Context, host movehost.Host) error {
 }
 
 func (m *Mover) recover(a *attempt) {
+	if a.Switched {
+		return
+	}
 	if a.Outgoing {
 		a.departure = m.host.Frozen(a.Instances, a.Volumes, a.prepared)
 		return

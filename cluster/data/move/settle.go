@@ -45,6 +45,8 @@ func (m *Mover) settle(ctx context.Context, step task.Move) (result task.Result,
 		return result, fmt.Errorf("%w: %s has no copy of the move's data", cluster.ErrNotFound, m.host.Name())
 	case a == nil:
 		return result, nil
+	case a.converts():
+		return result, m.settleConversion(ctx, a, step)
 	case step.Step == task.MoveInstall:
 		return result, m.install(ctx, a, step.Tokens)
 	case step.Step == task.MoveDrop:
@@ -61,7 +63,7 @@ func (m *Mover) settle(ctx context.Context, step task.Move) (result task.Result,
 // the node does not have it in the given role.
 func (m *Mover) takeOver(ctx context.Context, step task.Move, onSource bool) (a *attempt, unlock func(), err error) {
 	m.update(func() {
-		if found := m.attempts[step.Attempt]; found != nil && found.Outgoing == onSource {
+		if found := m.attempts[step.Attempt]; found != nil && (found.Outgoing == onSource || found.converts()) {
 			a = found
 		}
 	})
@@ -157,6 +159,9 @@ func (m *Mover) install(ctx context.Context, a *attempt, tokens map[string]uint6
 		if err := m.save(a, next); err != nil {
 			return err
 		}
+	}
+	if a.converts() {
+		return m.switchOver(ctx, a)
 	}
 	return m.place(ctx, a)
 }

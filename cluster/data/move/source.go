@@ -36,12 +36,13 @@ type source struct {
 	current atomic.Pointer[call]
 	workers sync.WaitGroup
 
-	link     *transfer.Link
-	notices  chan notice
-	manifest manifest
-	copies   []*directoryCopy
-	progress progress
-	warnings []string
+	link      *transfer.Link // nil in a conversion
+	converted atomic.Int64   // bytes that a conversion has copied
+	notices   chan notice
+	manifest  manifest
+	copies    []*directoryCopy
+	progress  progress
+	warnings  []string
 
 	emigrations []*emigration
 	proceed     chan struct{} // closed when the VMs may pause
@@ -130,7 +131,8 @@ func (s *source) explain(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if err = driver.Classify(err); s.link != nil && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrNoCapacity)) {
+	hasTarget := s.link != nil || s.attempt.received != nil
+	if err = driver.Classify(err); hasTarget && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrNoCapacity)) {
 		_ = wait.Sleep(ctx, s.scaled(explanationWait))
 	}
 	if ctx.Err() != nil {

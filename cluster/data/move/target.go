@@ -87,11 +87,15 @@ func (t *target) run(ctx context.Context) error {
 	return err
 }
 
+func isFull(err error) bool {
+	return errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
 // explainFullDisk turns an out-of-space error into one with the size needed and the remedies.
 func (t *target) explainFullDisk(err error) error {
-	if errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if isFull(err) {
 		return fmt.Errorf("%w: the disk of %s has no room for the move's %d MiB; free some space there, or choose another node",
-			cluster.ErrNoCapacity, t.host.Name(), (t.manifest.bytes()+1<<20-1)>>20)
+			cluster.ErrNoCapacity, t.host.Name(), t.manifest.mib())
 	}
 	return err
 }
@@ -175,7 +179,7 @@ func (t *target) accept(ctx context.Context) error {
 			}
 		}
 	}
-	if err := t.reserveRoom(ctx); err != nil {
+	if err := t.reserveRoom(ctx, t.attempt, t.manifest.bytes()); err != nil {
 		return err
 	}
 	if err := t.create(t.attempt, t.manifest); err != nil {
@@ -193,11 +197,11 @@ func (t *target) accept(ctx context.Context) error {
 
 // reserveRoom checks that the copy fits, in addition to what other incoming moves have yet to
 // write.
-func (t *target) reserveRoom(ctx context.Context) error {
+func (m *Mover) reserveRoom(ctx context.Context, own *attempt, size int64) error {
 	promised := map[string]int64{} // by directory
-	t.update(func() {
-		t.attempt.promised = t.manifest.bytes()
-		for _, a := range t.attempts {
+	m.update(func() {
+		own.promised = size
+		for _, a := range m.attempts {
 			if !a.prepared && a.promised > 0 {
 				promised[a.directory] = a.promised
 			}
@@ -207,7 +211,7 @@ func (t *target) reserveRoom(ctx context.Context) error {
 	for directory, bytes := range promised {
 		needed += max(0, bytes-usage.Allocated(directory))
 	}
-	return t.config.Worker.MakeRoom(ctx, filepath.Dir(t.area()), needed)
+	return m.config.Worker.MakeRoom(ctx, filepath.Dir(m.area()), needed)
 }
 
 func (t *target) isLive(id string) bool {

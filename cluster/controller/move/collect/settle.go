@@ -30,6 +30,8 @@ func (c *collector) settle(ctx context.Context, node string, a task.Attempt) err
 	switch {
 	case err != nil, phase != "" && !phase.Ended():
 		return err
+	case a.From == node && a.Storage != "":
+		return c.settleConversion(ctx, a)
 	case a.From == node:
 		return c.settleSource(ctx, a, undone)
 	case a.To == node:
@@ -107,13 +109,20 @@ func (c *collector) find(ctx context.Context, node, attempt string) (_ task.Atte
 // release lets the source resume, but not an instance that it no longer owns, which may be running
 // elsewhere. The reconciler deletes such a copy, and the attempt is released afterwards.
 func (c *collector) release(ctx context.Context, a task.Attempt) error {
+	if err := c.checkOwned(a); err != nil {
+		return err
+	}
+	_, err := c.call(ctx, a.From, task.MoveRelease, a.ID)
+	return err
+}
+
+func (c *collector) checkOwned(a task.Attempt) error {
 	for _, id := range a.Instances {
 		if i, found := state.PeekInstance(c.env.Store.Latest(), id); found && i.Node != a.From {
 			return fmt.Errorf("its source has yet to delete its copy of instance %s", id)
 		}
 	}
-	_, err := c.call(ctx, a.From, task.MoveRelease, a.ID)
-	return err
+	return nil
 }
 
 // rolledBack reports whether the store has returned the resources to the source after the commit,

@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
 // Mover is the launcher's view of package move.
@@ -25,6 +26,8 @@ type Mover interface {
 	Token(volume string) uint64
 	// Brought reports whether the data that an instance has yet to adopt came from a move.
 	Brought(instance string) bool
+	// CheckStorage refuses the description of a volume that predates its conversion on this node.
+	CheckStorage(payload.Volume) error
 }
 
 // Host is the launcher's interface for moves.
@@ -60,10 +63,16 @@ type Departure interface {
 	// Pause reports the running instances as paused, and suspends their health checks. It does not
 	// block.
 	Pause()
+	// Unmount flushes and releases the file systems in Ceph of the instances, which must have
+	// stopped. Their next start mounts them again.
+	Unmount(ctx context.Context) error
 	// Seal stops commands from cancelling the move, and lets a Delete proceed. The caller must no
 	// longer read the data.
 	Seal()
 
+	// Convert durably records a volume's new storage and token in the instances. They do not start
+	// again in their present generation. It is idempotent.
+	Convert(ctx context.Context, volume string, to cluster.Storage, token uint64) error
 	// Thaw returns the instances to the launcher, which then carries out the waiting commands.
 	Thaw()
 	// Drop erases the instances. Commands for the volumes stay blocked until Thaw is called. It is
