@@ -38,8 +38,9 @@ func (m Machine) verifyPublicAddress(ctx context.Context, had config.Cluster, wa
 	return nil
 }
 
-// askOtherControllers has another controller connect back to a public address, or to the local one
-// if that is invalid. It repeats the node's join for that, and discards the answer.
+// askOtherControllers checks that another controller can connect to this machine: at the public
+// address if one is given, and otherwise at the local one. A join includes that check, so it
+// repeats the node's join, and discards the result.
 func (m Machine) askOtherControllers(ctx context.Context, had config.Cluster, public netip.Addr) error {
 	authority, err := certs.LoadAuthority(m.pki().CAFile(), m.pki().CAKeyFile())
 	if err != nil {

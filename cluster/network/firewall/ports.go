@@ -150,7 +150,8 @@ func (p *Ports) closeOthers(ctx context.Context, wanted []zonePort) (kept []zone
 	return kept, statefile.WriteJSON(p.State, kept, true)
 }
 
-// openMissing opens ports of one zone. It lists them as ours first, and returns that list.
+// openMissing opens those of the wanted ports that are closed; all are in one zone. It first adds
+// them to ours and saves that list, so that a crash cannot leave an unrecorded port open.
 func (p *Ports) openMissing(ctx context.Context, ours, wanted []zonePort) (_ []zonePort, opened bool, err error) {
 	arguments := []string{"--zone=" + wanted[0].Zone}
 	open, err := firewalld(ctx, arguments[0], "--list-ports")
