@@ -54,9 +54,6 @@ func (d *Driver) newFileSystem(create func(ctx context.Context, files string) er
 				err = mountDevice(ctx, device, m.point(), false)
 			}
 			if err == nil {
-				err = os.WriteFile(m.probe(), make([]byte, blockBytes), 0o600)
-			}
-			if err == nil {
 				err = create(ctx, m.place().Directory)
 			}
 			if errors.Is(err, syscall.ENOSPC) {

@@ -104,6 +104,7 @@ func (m mapping) mountFitted(ctx context.Context, device string, mib int64) erro
 		if err := m.mountFiles(ctx, device, false); err != nil {
 			return err
 		}
+		m.createProbe(ctx)
 		return fit(ctx, device, m.point(), mib)
 	}
 	if err := attempt(); !errors.Is(err, errNeedsRestart) {
@@ -116,8 +117,11 @@ func (m mapping) mountFitted(ctx context.Context, device string, mib int64) erro
 	if err == nil {
 		err = system(ctx, "resize2fs", device)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = attempt()
 	}
-	return attempt()
+	if errors.Is(err, errNeedsRestart) { // a volume that is too small is better than none
+		return nil
+	}
+	return err
 }

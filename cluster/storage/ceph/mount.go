@@ -249,6 +249,16 @@ func (d *Driver) CheckMounts() {
 	}
 }
 
+// createProbe allocates the block for test writes, so that they also work on a full volume. A
+// repair may have removed it.
+func (m mapping) createProbe(ctx context.Context) {
+	_ = m.writeProbe(ctx, "notrunc") // the volume works without it
+}
+
+func (m mapping) writeProbe(ctx context.Context, conversions string) error {
+	return system(ctx, "dd", "if=/dev/zero", "of="+m.probe(), "oflag=direct", "conv="+conversions, "bs=4096", "count=1", "status=none")
+}
+
 // probe overwrites one block of a mounted volume, past all caches. It blocks while Ceph does.
 func (d *Driver) probe(id string) error {
 	d.mu.Lock()
@@ -260,7 +270,7 @@ func (d *Driver) probe(id string) error {
 	m.probing = cmp.Or(m.probing, time.Now())
 	d.mu.Unlock()
 	at := d.mapping(id)
-	err := system(context.Background(), "dd", "if=/dev/zero", "of="+at.probe(), "oflag=direct", "conv=notrunc,nocreat", "bs=4096", "count=1", "status=none")
+	err := at.writeProbe(context.Background(), "notrunc,nocreat")
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	// Other errors, such as a lack of memory, say nothing about the volume.
