@@ -31,7 +31,7 @@ func TestServiceFailsOverWithItsSharers(t *testing.T) {
 			inCephWorld(t, func(w cephWorld) {
 				db := w.shop(withVolume(cluster.VolumeSpec{SizeMiB: 1, Target: "/scratch", Ephemeral: true}))
 				const guests = 30 // more than one transaction releases
-				require.NoError(t, w.createSharers("guest", guests, "v1+"))
+				require.NoError(w.t, w.createSharers("guest", guests, "v1+"))
 				w.untilState(cluster.Active, 2+guests)
 				w.stopAndWait("guest-1")
 				died := time.Now()
@@ -134,7 +134,7 @@ func TestOnlyANodeThatAloneIsCutOffFromCephLosesItsInstances(t *testing.T) {
 
 func TestStoppedSharerFollowsItsGroup(t *testing.T) {
 	inCephWorld(t, func(w cephWorld) {
-		require.NoError(t, w.createSharers("guest", 1, "v1+"))
+		require.NoError(w.t, w.createSharers("guest", 1, "v1+"))
 		w.untilState(cluster.Active, 1)
 		w.stopAndWait("guest")
 		guest := w.instance("guest")
@@ -143,30 +143,34 @@ func TestStoppedSharerFollowsItsGroup(t *testing.T) {
 		db := w.shop(nil)
 		w.fake.reconnect(guest.Node)
 		w.untilNode(guest.Node, cluster.NodeReady)
-		require.NoError(t, second(w.c.StartInstance(w.ctx, w.tenant.ID, "guest")))
+		require.NoError(w.t, second(w.c.StartInstance(w.ctx, w.tenant.ID, "guest")))
 		if now := w.untilMoved(guest); now.Node != db.Node {
 			t.Errorf("it runs on node %s, and its sharers on %s", now.Node, db.Node)
 		}
 	})
 }
 
-func TestRestoredStoreLearnsTheTokenOfAFailover(t *testing.T) {
-	inCephWorld(t, func(w cephWorld) {
-		db := w.shop(nil)
-		backup := w.backUp()
-		w.fake.disconnect(db.Node)
-		moved := w.untilMoved(db)
-		w.fake.reconnect(db.Node)
-		time.Sleep(time.Minute)
-		w.restore(backup)
-		time.Sleep(time.Minute)
-		w.settle()
-		require.NoError(t, w.createSharers("guest", 1, "v1+"))
-		w.untilState(cluster.Active, 3)
-		if now := w.instance("db-1"); now.Node != moved.Node || now.Generation != moved.Generation {
-			t.Errorf("db-1 was restarted: %+v", now)
-		}
-	})
+func TestRestoredStoreFollowsAFailover(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		inCephWorld(t, func(w cephWorld) {
+			db := w.shop(withVolume(cluster.VolumeSpec{SizeMiB: 1, Target: "/scratch", Ephemeral: true}))
+			backup := w.backUp()
+			w.fake.disconnect(db.Node)
+			moved := w.untilMoved(db)
+			if returns {
+				w.fake.reconnect(db.Node)
+			}
+			time.Sleep(time.Minute)
+			w.restore(backup)
+			time.Sleep(time.Minute)
+			w.settle()
+			require.NoError(w.t, w.createSharers("guest", 1, "v1+")) // it needs the mount's token
+			w.untilState(cluster.Active, 3)
+			if now := w.instance("db-1"); now.ID != db.ID || now.Node != moved.Node || now.Generation != moved.Generation {
+				t.Errorf("the old node returns: %t; db-1 was restarted: %+v", returns, now)
+			}
+		})
+	}
 }
 
 func TestAnyNodeContainerGetsItsVolumesInCeph(t *testing.T) {

@@ -33,13 +33,13 @@ func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 		return nil
 	}
 	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, after.ID)) {
-		if v.Made && !(found && state.Reproducible(tx, v)) {
+		if v.Made && !(found && state.Scratch(v)) {
 			continue
 		}
 		if ran {
 			err = errors.Join(err, state.FillVolume(tx, &v, before))
 		}
-		v.Made = ran
+		v.Made = ran || v.Made && !state.Reproducible(tx, v)
 		switch {
 		case found && !v.Shared():
 			v.Node = after.Node

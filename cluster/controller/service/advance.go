@@ -120,6 +120,9 @@ func misplaced(r store.Reader, i cluster.Instance, home string) bool {
 	if home == "" || i.Node == "" || i.Node == home {
 		return false
 	}
+	if state.Restored(r) && state.HasCephFiles(r, i.ID) {
+		return false // the store follows the sharers of a missed failover one by one
+	}
 	return i.LeftData == nil ||
 		!slices.ContainsFunc(state.MountsOf(r, i.ID), func(m state.Mount) bool { return m.Volume.Stays() && m.Volume.Node == home })
 }

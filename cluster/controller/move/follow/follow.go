@@ -33,7 +33,7 @@ func Instance(tx store.Tx, i cluster.Instance, node string) (cluster.Instance, e
 			continue
 		case v.Shared():
 			v.Token = state.NextToken(v)
-		case !v.Made && v.Source == "":
+		case !v.Made && v.Source == "", state.Scratch(v): // a failover has created that anew
 			v.Node = node
 		default:
 			continue
