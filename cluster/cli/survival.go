@@ -24,6 +24,9 @@ func (n noun[T]) showSurvival(ctx context.Context, s *session, c *client.Client,
 			return err
 		}
 		program := s.commandLine()
+		if s.config.Admin && c.ActsFor() == "" { // other tenants may use the same names
+			program += " --tenant " + n.Tenant(item)
+		}
 		for _, one := range all {
 			fmt.Fprintf(&text, "\nIf the node of %s dies:\n  %s\n", one.Name, strings.ReplaceAll(one.Summary, ". ", ".\n  "))
 			for _, remedy := range one.Remedies {

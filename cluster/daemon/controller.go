@@ -288,7 +288,7 @@ func (d controllerDaemon) apiServer(both halves, db *store.DB) (*apiserver.Serve
 	if both.replica != nil {
 		settings.Sync, settings.Report, settings.Mirror = db.Sync, both.replica.report, both.replica.images
 	}
-	if d.lone() {
+	if d.lone() && !d.Config.Network.Isolated { // an isolated node stands for a machine of its own
 		settings.LoneNode = d.ownNode()
 	}
 	return apiserver.New(settings), nil
