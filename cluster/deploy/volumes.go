@@ -91,7 +91,7 @@ func otherStorage(v api.Volume, wanted cluster.Storage) string {
 	const onlyNew = "because `storage` applies only to new volumes"
 	switch {
 	case v.Storage == "":
-		return fmt.Sprintf("volume %s gets the cluster's default storage, %s; if that is not %s, run `ciao move --volume %[1]s --storage %[3]s` once it is in use",
+		return fmt.Sprintf("volume %s gets the cluster's default storage, %s; if that is not %s, run `ciao move --volume %[1]s --storage %[3]s`",
 			v.Name, onlyNew, wanted)
 	case v.Content == cluster.ContentDisk:
 		return fmt.Sprintf("volume %s keeps storage %s, %s; the disk of a VM cannot be converted", v.Name, v.Storage, onlyNew)

@@ -107,7 +107,7 @@ func (f *Forecast) moveVolume(v cluster.Volume) cluster.Remedy {
 	case v.Content == cluster.ContentDisk:
 		return bootInCeph
 	default:
-		advice := "Move volume " + name + " to Ceph, which restarts its instances and makes its size a hard limit"
+		advice := fmt.Sprintf("Move volume %s to Ceph, which restarts its instances; its %d MiB become a hard limit, so grow it first if it needs more", name, v.SizeMiB)
 		return cluster.Remedy{Advice: advice, Command: "ciao move --volume " + name + " --storage ceph"}
 	}
 }
