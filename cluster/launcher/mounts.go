@@ -25,6 +25,11 @@ func isMounted(v payload.Volume) bool {
 	return v.Storage == cluster.StorageCeph && v.Content == cluster.ContentFiles
 }
 
+// hasMounts reports whether the instance has a file system in Ceph. It then gets its port only
+// after the mount, and loses it when it exits. Otherwise a fenced copy would make its port again,
+// and replace that of the new copy where nodes share an engine.
+func (r *record) hasMounts() bool { return slices.ContainsFunc(r.Volumes, isMounted) }
+
 // mounter returns nil if the node does not use Ceph.
 func (l *Launcher) mounter() storage.Mounter {
 	mounter, _ := l.config.Ceph.(storage.Mounter)
@@ -101,6 +106,9 @@ func (j *job) look(ctx context.Context) (driver.Status, error) {
 	status, err := j.driver.Status(ctx, j.record.ID)
 	if err != nil || status.Condition == driver.Running || j.prepared {
 		return status, err
+	}
+	if j.record.hasMounts() && j.launcher.fabric.removePort(j.record.ID) {
+		j.launcher.fabric.wakeUp()
 	}
 	if err = j.launcher.releaseVolumes(ctx, j.record.ID); errors.Is(err, storage.ErrWritesLost) {
 		status.Interrupted, status.Reason, err = true, "a volume in Ceph had I/O errors", nil

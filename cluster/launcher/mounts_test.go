@@ -143,3 +143,16 @@ func TestRestartDoesNotRecreateAMissingImage(t *testing.T) {
 		t.Errorf("%+v after %v", report, store.said)
 	}
 }
+
+func TestNoPortWithoutTheMount(t *testing.T) {
+	n, store, s := withMount(t, "")
+	store.set(func() { store.cutOff, store.mount = true, storage.Mount{} })
+	require.NoError(t, n.driver.end(s.Instance, 137, true))
+	n.eventually("a start that waits for Ceph without a port", func() bool {
+		return n.states[s.Instance].Cause == cluster.CauseStorage && n.network.ports() == 0
+	})
+	store.set(func() { store.cutOff = false })
+	if n.becomes(s.Instance, cluster.Active); n.network.ports() != 1 {
+		t.Errorf("it runs with %d ports", n.network.ports())
+	}
+}

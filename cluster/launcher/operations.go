@@ -105,7 +105,10 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 	case look:
 		status, err = j.look(ctx)
 	case connect:
-		return status, j.connect(ctx)
+		if !j.record.hasMounts() {
+			err = j.connect(ctx)
+		}
+		return status, err
 	case create:
 		if err = j.create(ctx); err == nil && j.record.Kind == cluster.KindContainer {
 			// Its volumes must be known before it runs, because they decide whether it can be
@@ -180,6 +183,12 @@ func (j *job) create(ctx context.Context) error {
 	}
 	if instance.Volumes, err = j.volumes(ctx, tell); err != nil {
 		return err
+	}
+	if j.record.hasMounts() {
+		if err := j.connect(ctx); err != nil {
+			return err
+		}
+		instance.Network = j.instance().Network
 	}
 	if instance.Secrets, err = j.secrets(ctx, tell); err != nil {
 		return err
