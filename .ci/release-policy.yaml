@@ -3,3 +3,5 @@
 skips:
   - test: volume/InCeph
     reason: the gate's clusters have no Ceph; `make test-all` runs it
+  - test: ceph
+    reason: the gate's clusters have no Ceph; `make test-all` runs it

@@ -30,6 +30,7 @@ func Do(ctx context.Context, cluster *Cluster, suite string, test Test, limit ti
 	case <-t.guard(func() {
 		t.skipIfDisruptive(limited, test.Disruptive)
 		t.NeedKind(limited, t.Kind)
+		t.useStorage(limited, test.Storage)
 		test.Run(limited, t)
 	}):
 	case <-after(limited, scaled(graceTime, scale)):

@@ -2,9 +2,11 @@ package bat
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -20,9 +22,24 @@ func (n *Tenant) Image(ctx context.Context, request api.CreateImage, content []b
 	return uploaded
 }
 
-// Volume creates a volume of the tenant.
+// useStorage skips a test of Ceph unless a node reaches it.
+func (t *T) useStorage(ctx context.Context, storage cluster.Storage) {
+	if storage != cluster.StorageCeph {
+		return
+	}
+	t.Storage = storage
+	if !slices.ContainsFunc(t.Nodes(ctx, cluster.Compute), func(n api.Node) bool { return slices.Contains(n.Storages, storage) }) {
+		t.Skipf("no node reaches Ceph")
+	}
+}
+
+// Volume creates a volume of the tenant. It is in the test's storage, whatever the cluster's
+// default is, unless the request names one or copies a volume.
 func (n *Tenant) Volume(ctx context.Context, request api.CreateVolume) api.Volume {
 	n.provide(ctx, request.Image)
+	if request.Volume == "" {
+		request.Storage = cmp.Or(request.Storage, n.t.Storage)
+	}
 	created, err := n.API.CreateVolume(ctx, request)
 	n.t.Need(err, "create volume %s", request.Name)
 	return created

@@ -17,7 +17,8 @@ import (
 // (Fatalf, Skipf, and the helpers that say so) only from the test's own.
 type T struct {
 	Cluster *Cluster
-	Kind    cluster.Kind // of the instances that the test is about
+	Kind    cluster.Kind    // of the instances that the test is about
+	Storage cluster.Storage // of its volumes
 
 	disruptive  bool // the test is marked so
 	started     time.Time
@@ -35,7 +36,7 @@ type T struct {
 }
 
 func newT(c *Cluster, kind cluster.Kind, interrupted func() bool) *T {
-	return &T{Cluster: c, Kind: cmp.Or(kind, cluster.KindContainer), started: time.Now(), interrupted: interrupted, status: Passed}
+	return &T{Cluster: c, Kind: cmp.Or(kind, cluster.KindContainer), Storage: cluster.StorageLocal, started: time.Now(), interrupted: interrupted, status: Passed}
 }
 
 // Logf adds a line to the test's log.

@@ -23,6 +23,10 @@ type Test struct {
 	Disruptive string
 	Kind       cluster.Kind // of the instances under test; empty means container
 	StartsVMs  bool         // it starts VMs where it can, although Kind is not VM
+	// Storage is where [Tenant.Volume] creates volumes; empty means local.
+	Storage cluster.Storage
+	// AnyStorage makes the suite ceph repeat the test.
+	AnyStorage bool
 	Run        func(ctx context.Context, t *T)
 }
 

@@ -75,3 +75,22 @@ func TestCephSetup(t *testing.T) {
 	m.cleanup()
 	m.restored("a cluster with its own Ceph, and cleanup")
 }
+
+// TestCephAcceptance runs the suite of bat that the release gate skips.
+//
+//test:slots 3
+func TestCephAcceptance(t *testing.T) {
+	require.Slow(t)
+	if require.RanOnOwnMachine(t) {
+		return
+	}
+	require.Ceph(t)
+	m := newMachine(t)
+	m.must("setup", "--ceph", "--nodes", "2")
+	got := m.run(exec.Command(m.program("bat"), "--suite", "ceph", "-o", "tap"))
+	if t.Log(got.out, got.err); got.code != 0 || strings.Contains(got.out, "SKIP") {
+		t.Fatalf("bat ended with %d, or skipped a test", got.code)
+	}
+	m.cleanup()
+	m.restored("bat and cleanup")
+}

@@ -31,6 +31,6 @@ func All() []bat.Suite {
 		smoke.Suite(), api.Suite(), tenant.Suite(), access.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
 		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(), data.Suite(), secret.Suite(),
 		programs.Suite(), network.Suite(), network.Isolation(), securitygroups.Suite(), service.Suite(), ingress.Suite(), job.Suite(),
-		data.Moves(), recovery.Suite(), nodes.Suite(), nodes.Controllers(),
+		data.Moves(), ceph(), recovery.Suite(), nodes.Suite(), nodes.Controllers(),
 	}
 }

@@ -27,6 +27,7 @@ func forEachKind(templates ...bat.Test) (tests []bat.Test) {
 	for _, kind := range kinds {
 		for _, test := range templates {
 			test.Name, test.Summary, test.Kind = test.Name+kind.title, fmt.Sprintf(test.Summary, kind.data), kind.Kind
+			test.AnyStorage = kind.Kind != cluster.KindVM
 			tests = append(tests, test)
 		}
 	}

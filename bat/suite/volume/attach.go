@@ -22,7 +22,7 @@ func attachDetach(ctx context.Context, t *bat.T) {
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "nobody", "--target", target).Refuses(t, "attach to nobody", 3, "nobody")
 	var attached api.Volume
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "owner", "--target", target, "-o", "json").JSON(t, "attach volume", &attached)
-	if attached.State != cluster.VolumeAttached || attached.Instance != owner.ID || attached.Target != target || attached.Node != owner.Node {
+	if attached.State != cluster.VolumeAttached || attached.Instance != owner.ID || attached.Target != target || attached.Node != home(t, owner.Node) {
 		t.Errorf("the attached volume is %+v", attached)
 	}
 	tenant.Start(ctx, owner)

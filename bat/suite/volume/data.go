@@ -31,21 +31,21 @@ func at(volume string) api.InstanceVolume { return api.InstanceVolume{Volume: vo
 // written makes a volume that a container has written a word to.
 func written(ctx context.Context, t *bat.T, tenant *bat.Tenant, name, word string) api.Volume {
 	tenant.Volume(ctx, api.CreateVolume{Name: name, SizeMiB: 4})
-	once(ctx, t, tenant, "echo "+word+" > /data/word && sync", at(name))
+	once(ctx, t, tenant, "echo "+word+" > /data/word && sync /data/word", at(name))
 	return tenant.VolumeIn(ctx, name, cluster.VolumeAvailable)
 }
 
 func data(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	first := written(ctx, t, tenant, "data", "first")
-	if first.Node == "" || first.Content != cluster.ContentFiles || first.Instance != "" {
+	if (first.Node == "") != (t.Storage == cluster.StorageCeph) || first.Content != cluster.ContentFiles || first.Instance != "" {
 		t.Errorf("after its first instance the volume is %+v", first)
 	}
 	reading := at("data")
 	reading.ReadOnly = true
 	second := once(ctx, t, tenant, "[ $(cat /data/word) = first ] && ! touch /data/new 2>/dev/null && ! rm -f /data/word 2>/dev/null", reading)
 	once(ctx, t, tenant, "[ $(cat /data/word) = first ] && echo third > /data/word", at("data"))
-	if now := tenant.VolumeIn(ctx, "data", cluster.VolumeAvailable); now.Node != first.Node || second.Node != first.Node {
+	if now := tenant.VolumeIn(ctx, "data", cluster.VolumeAvailable); now.Node != first.Node || home(t, second.Node) != first.Node {
 		t.Errorf("the volume was on node %s and is on %s; the second instance ran on %s", first.Node, now.Node, second.Node)
 	}
 	counted(ctx, t, tenant, "without instances", 1, 4)
@@ -90,12 +90,16 @@ func fromImage(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	tenant.Image(ctx, api.CreateImage{Name: "files"}, files(t))
 	tenant.Image(ctx, api.CreateImage{Name: "disk", Format: cluster.FormatRaw}, make([]byte, 1<<20+512))
+	filesMiB := int64(4)
+	if t.Storage == cluster.StorageCeph {
+		filesMiB++ // a hard limit needs some spare room
+	}
 	for _, wanted := range []struct {
 		request api.CreateVolume
 		size    int64
 		content cluster.VolumeContent
 	}{
-		{api.CreateVolume{Name: "files", Image: "files"}, 4, cluster.ContentFiles},
+		{api.CreateVolume{Name: "files", Image: "files"}, filesMiB, cluster.ContentFiles},
 		{api.CreateVolume{Name: "larger", Image: "files", SizeMiB: 10240}, 10240, cluster.ContentFiles},
 		{api.CreateVolume{Name: "disk", Image: "disk"}, 2, cluster.ContentDisk},
 	} {
@@ -110,7 +114,7 @@ func fromImage(ctx context.Context, t *bat.T) {
 	other.Target = "/larger"
 	once(ctx, t, tenant, "[ $(cat /data/etc/word) = uploaded ] && [ $(cat /larger/etc/word) = uploaded ] && echo changed > /data/etc/word", at("files"), other)
 	once(ctx, t, tenant, "[ $(cat /data/etc/word) = changed ]", at("files"))
-	counted(ctx, t, tenant, "with three", 3, 4+10240+2)
+	counted(ctx, t, tenant, "with three", 3, float64(filesMiB+10240+2))
 }
 
 // files is a tar of 3.5 MiB.
@@ -121,7 +125,7 @@ func files(t *bat.T) []byte {
 func workload(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	recipe := t.Cluster.Sleeper("with")
-	recipe.Volumes = []api.VolumeSpec{{SizeMiB: 2, Target: "/scratch", Ephemeral: true}, {SizeMiB: 3, Target: target}}
+	recipe.Volumes = []api.VolumeSpec{{SizeMiB: 2, Target: "/scratch", Ephemeral: true, Storage: t.Storage}, {SizeMiB: 3, Target: target, Storage: t.Storage}}
 	tenant.Workload(ctx, recipe)
 	created := tenant.Active(ctx, tenant.Create(ctx, api.CreateInstances{Workload: "with", Count: 2}))
 	has := map[string]int{}

@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/bat"
@@ -33,30 +32,17 @@ bootcmd:
   watch &
 `
 
-// inCeph does the same with disks in Ceph.
-func inCeph(ctx context.Context, t *bat.T) {
-	if !slices.ContainsFunc(t.Nodes(ctx, cluster.Compute), func(n api.Node) bool { return slices.Contains(n.Storages, cluster.StorageCeph) }) {
-		t.Skipf("no node reaches Ceph")
-	}
-	withDisks(ctx, t, cluster.StorageCeph)
-}
-
-func runningMachine(ctx context.Context, t *bat.T) { withDisks(ctx, t, cluster.StorageLocal) }
-
-// withDisks gives a machine, which has booted from a volume, a disk, which its guest finds and
+// runningMachine gives a machine, which has booted from a volume, a disk, which its guest finds and
 // writes to, takes it away and gives it again.
-func withDisks(ctx context.Context, t *bat.T, storage cluster.Storage) {
+func runningMachine(ctx context.Context, t *bat.T) {
 	t.NeedKind(ctx, cluster.KindVM)
 	tenant := t.Tenant(ctx)
 	recipe := t.Cluster.SleeperOf(cluster.KindVM, "watching")
-	tenant.Volume(ctx, api.CreateVolume{Name: "root", Image: recipe.Image, Storage: storage})
+	tenant.Volume(ctx, api.CreateVolume{Name: "root", Image: recipe.Image})
 	recipe.CloudInit, recipe.Image, recipe.Volumes = watching, "", []api.VolumeSpec{{Volume: "root"}}
 	vm := tenant.Launch(ctx, recipe, "vm")
-	made := tenant.Volume(ctx, api.CreateVolume{Name: "data", SizeMiB: 1, Storage: storage})
-	place := vm.Node
-	if storage == cluster.StorageCeph {
-		place = "" // it is on no node
-	}
+	made := tenant.Volume(ctx, api.CreateVolume{Name: "data", SizeMiB: 1})
+	place := home(t, vm.Node)
 	disk := fmt.Sprintf("disk %s has mine", made.ID[:20])
 	says(ctx, t, tenant, "the guest has booted", "is up after", 1) // a busy guest can miss a hot-plug
 	says(ctx, t, tenant, "before attaching a disk", "no disk.", 1)

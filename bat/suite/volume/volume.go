@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/bat"
+	"github.com/ciaocloud/ciao/cluster"
 )
 
 // Suite lists the tests. Most are about containers, which are the quickest to look into.
@@ -28,7 +29,8 @@ func Suite() bat.Suite {
 			Name:        "Data",
 			Summary:     "A volume keeps its data between instances, and a read-only mount cannot change it.",
 			Description: "A container writes to a volume and is deleted. A second mounts it read-only, and a third writes again.",
-			Expected:    "The volume stays on its node and is available after each deletion. Both later containers read the data, and only the third can write.",
+			Expected:    "The volume is available after each deletion, and a local one stays on its node. Both later containers read the data, and only the third can write.",
+			AnyStorage:  true,
 			Run:         data,
 		},
 		{
@@ -36,6 +38,7 @@ func Suite() bat.Suite {
 			Summary:     "A volume can be attached to a stopped instance and detached from it.",
 			Description: "Attaches a volume to a stopped container, which writes to it when started. Then detaches it and mounts it in another.",
 			Expected:    "The container has the volume only while it is attached, and the other reads what was written.",
+			AnyStorage:  true,
 			Run:         attachDetach,
 		},
 		{
@@ -54,7 +57,8 @@ func Suite() bat.Suite {
 			Expected:    "The same results, and the volumes belong to no node.",
 			Timeout:     4 * time.Minute,
 			StartsVMs:   true,
-			Run:         inCeph,
+			Storage:     cluster.StorageCeph,
+			Run:         runningMachine,
 		},
 		{
 			Name:        "InUse",
@@ -68,13 +72,23 @@ func Suite() bat.Suite {
 			Summary:     "Containers share a volume, and it is filled while one of them runs.",
 			Description: "A reader runs with an empty volume. A writer mounts it at /bin and at a second target, and adds a file.",
 			Expected:    "Both run on one node. The reader sees the image's files and the new one, and cannot write.",
+			AnyStorage:  true,
 			Run:         shared,
+		},
+		{
+			Name:        "Subpath",
+			Summary:     "A container can mount one directory of a volume.",
+			Description: "A container mounts a directory that another has created, and adds a file.",
+			Expected:    "It sees only that directory, and its file is in the volume afterwards.",
+			AnyStorage:  true,
+			Run:         subpath,
 		},
 		{
 			Name:        "FromImage",
 			Summary:     "A volume can be created from an image.",
 			Description: "Uploads a 3.5 MiB tar and a disk, and creates volumes with and without a size. Tries too small a size, and a disk for a container.",
-			Expected:    "The size is the requested one, or the image's rounded up to MiB. A container reads the files. Both invalid requests are refused.",
+			Expected:    "The size is the requested one, or the image's rounded up to MiB, with spare room in Ceph. A container reads the files. Both invalid requests are refused.",
+			AnyStorage:  true,
 			Run:         fromImage,
 		},
 		{
@@ -82,6 +96,7 @@ func Suite() bat.Suite {
 			Summary:     "A copy of a volume is independent of the original.",
 			Description: "Copies a volume with data, with and without a size. A container reads both copies and changes one.",
 			Expected:    "The copies have the data and the right size, and the original does not change.",
+			AnyStorage:  true,
 			Run:         fromVolume,
 		},
 		{
@@ -96,6 +111,7 @@ func Suite() bat.Suite {
 			Summary:     "Each instance gets its workload's volumes, and ephemeral ones are deleted with it.",
 			Description: "Starts and deletes two instances of a workload with an ephemeral and a persistent volume.",
 			Expected:    "Each has two volumes. Afterwards only the persistent ones remain, and usage is exact.",
+			AnyStorage:  true,
 			Run:         workload,
 		},
 		{
@@ -103,6 +119,7 @@ func Suite() bat.Suite {
 			Summary:     "Deleting an instance that never started frees its volumes.",
 			Description: "Deletes an instance with a volume after it failed for a missing image, and another right after creating it.",
 			Expected:    "The volume is available both times, and another instance uses it.",
+			AnyStorage:  true,
 			Run:         failedStart,
 		},
 	}}
