@@ -80,7 +80,7 @@ func (l layout) cephDaemons() []supervise.Daemon {
 		return nil
 	}
 	command := func(words []string) []string {
-		return slices.Concat([]string{packages.Find(words[0])}, words[1:], []string{"--log-to-stderr=true"})
+		return append([]string{packages.Find(words[0])}, words[1:]...)
 	}
 	return []supervise.Daemon{
 		{Name: "ceph-mon", Summary: "Ceph's monitor", Command: command(l.ceph().MonitorCommand())},

@@ -31,13 +31,19 @@ type Cluster struct {
 // Start runs a cluster that ends with the test.
 func Start(t testing.TB) Cluster {
 	t.Helper()
+	return StartAt(t, "127.0.0.1")
+}
+
+// StartAt is like Start, but the daemons listen on another of the machine's IPv4 addresses.
+func StartAt(t testing.TB, host string) Cluster {
+	t.Helper()
 	require.Ceph(t)
 	// QEMU is not root, and could not enter t.TempDir.
 	directory, err := os.MkdirTemp("", "ciao-ceph-")
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(directory) })
 	ceph := miniceph.Cluster{Directory: directory}
-	require.NoError(t, ceph.Create(t.Context(), freeAddress(t)))
+	require.NoError(t, ceph.Create(t.Context(), freeAddress(t, host)))
 	for _, words := range [][]string{ceph.MonitorCommand(), ceph.OSDCommand()} {
 		background(t, words[0], words[1:]...)
 	}
@@ -76,9 +82,9 @@ func (c Cluster) admin(t testing.TB, program string, args []string) string {
 	return out
 }
 
-func freeAddress(t testing.TB) netip.AddrPort {
+func freeAddress(t testing.TB, host string) netip.AddrPort {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", host+":0")
 	require.NoError(t, err)
 	defer listener.Close()
 	return netip.MustParseAddrPort(listener.Addr().String())
