@@ -150,6 +150,40 @@ func TestStoppedSharerFollowsItsGroup(t *testing.T) {
 	})
 }
 
+func TestStoppedSharerOnAnotherNodeDisturbsNobody(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		require.NoError(w.t, w.createSharers("old", 1, "v1+"))
+		w.untilState(cluster.Active, 1)
+		w.stopAndWait("old")
+		w.fake.disconnect(w.instance("old").Node)
+		time.Sleep(time.Minute)
+		require.NoError(w.t, w.createSharers("new", 1, "v1+"))
+		w.untilState(cluster.Active, 1)
+		w.refused("a copy", second(w.c.OpenCopy(w.ctx, w.tenant.ID, "old", payload.Copy{})), cluster.ErrConflict, "on another node")
+		require.NoError(w.t, second(w.c.DeleteInstance(w.ctx, w.tenant.ID, "old", false)))
+		w.stopAndWait("new")
+		require.NoError(w.t, second(w.c.StartInstance(w.ctx, w.tenant.ID, "new")))
+		w.untilState(cluster.Active, 1)
+	})
+}
+
+func TestOldNodeErasesTheEphemeralVolumesOfAFailover(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		db := w.shop(withVolume(cluster.VolumeSpec{SizeMiB: 1, Target: "/scratch", Ephemeral: true}))
+		old, scratch := w.fake.nodes[db.Node], state.MountsOf(w.db.Latest(), w.instance("app-1").ID)[1].Volume.ID
+		w.fake.with(func() { old.kept = []string{scratch} })
+		w.fake.disconnect(db.Node)
+		w.untilMoved(db)
+		w.fake.reconnect(db.Node)
+		time.Sleep(2 * time.Minute)
+		w.fake.with(func() {
+			if len(old.kept) > 0 {
+				t.Error("a failover back to the node would find the old files")
+			}
+		})
+	})
+}
+
 func TestRestoredStoreFollowsAFailover(t *testing.T) {
 	for _, returns := range []bool{true, false} {
 		inCephWorld(t, func(w cephWorld) {

@@ -72,10 +72,11 @@ func (c *Controller) StopInstance(ctx context.Context, scope, ref string, match 
 // DeleteInstance deletes an instance. It stays in the list as deleting until its node has
 // confirmed. With purge, the instance's own data is erased at once.
 func (c *Controller) DeleteInstance(ctx context.Context, scope, ref string, purge bool, match ...Tag) (cluster.Instance, error) {
-	return c.changeInstance(ctx, scope, ref, match, func(_ store.Tx, i *cluster.Instance, now time.Time) error {
+	return c.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, now time.Time) error {
+		err := state.LeaveSharers(tx, *i)
 		state.WantDeleted(i, now)
 		i.Purge = i.Purge || purge
-		return nil
+		return err
 	})
 }
 
@@ -209,6 +210,9 @@ func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance, f
 			instance.Purge = instance.Purge || filter.Purge
 			if deleted = append(deleted, instance); done {
 				continue
+			}
+			if err := state.LeaveSharers(tx, instance); err != nil {
+				return err
 			}
 			state.WantDeleted(&instance, time.Now().UTC())
 			if err := state.Instances.Put(tx, instance); err != nil {

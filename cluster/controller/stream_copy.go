@@ -34,6 +34,9 @@ func (c *Controller) OpenCopy(ctx context.Context, scope, ref string, request pa
 			"keep results on a named volume, and copy them through an instance that has it", cluster.ErrConflict, instance.Name)
 	}
 	request.Volumes, err = read(ctx, c, func(r store.Reader) (ids []string, _ error) {
+		if why := state.MountedElsewhere(r, instance); why != "" { // its node would fence that one
+			return nil, state.Conflictf("the files of instance %s are not available, because %s; start it, and copy them then", instance.Name, why)
+		}
 		for v := range state.Volumes.By(r, state.ByInstance, instance.ID) {
 			ids = append(ids, v.ID)
 		}

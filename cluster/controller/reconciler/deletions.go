@@ -88,7 +88,8 @@ func deletionID(v cluster.Volume, node string) string {
 func (keep retention) strayOrder(view store.Reader, node, id string) payload.VolumeOrder {
 	v, _ := state.Volumes.Get(view, id)
 	keep = keep.ofStray(v, node)
-	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Tenant: v.Tenant, Delete: true, Stray: true, Deletion: uuid.NewString(), Disposal: keep.disposal(true)}
+	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Tenant: v.Tenant, Delete: true, Stray: true, Deletion: uuid.NewString()}
+	order.Disposal = keep.disposal(!leftByFailover(view, v, node))
 	order.Disposal.Pinned = superseded(v, node)
 	for d := range state.Deletions.By(view, state.ByOriginal, id) {
 		if d.Node == node && d.Subject.Instance == nil && !superseded(v, node) {

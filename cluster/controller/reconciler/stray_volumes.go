@@ -69,7 +69,17 @@ func isStray(r store.Reader, node, id string) bool {
 	if err != nil {
 		return cluster.ValidID(id)
 	}
-	return superseded(v, node) && state.NodeHas(r, node, cluster.FeatureUndelete)
+	return superseded(v, node) && state.NodeHas(r, node, cluster.FeatureUndelete) || leftByFailover(r, v, node)
+}
+
+// leftByFailover reports whether a node's copy of an ephemeral volume is obsolete, because a
+// failover creates the volume anew. A later failover to that node must not find the old files.
+func leftByFailover(r store.Reader, v cluster.Volume, node string) bool {
+	if !state.Scratch(v) || v.Node == node || v.Restoring != "" {
+		return false
+	}
+	i, _ := state.PeekInstance(r, v.Instance)
+	return i.Node != node && (i.Spec.Restart == cluster.RestartAnyNode || state.HasCephFiles(r, i.ID))
 }
 
 func superseded(v cluster.Volume, node string) bool {

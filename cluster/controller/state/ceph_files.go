@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -73,6 +74,22 @@ func MountedElsewhere(r store.Reader, i cluster.Instance) string {
 		}
 	}
 	return ""
+}
+
+// LeaveSharers detaches the shared file systems in Ceph from an instance that has ended on a
+// missing node, and is about to be deleted. It would otherwise count as running until that node
+// returns, and draw its sharers there.
+func LeaveSharers(tx store.Tx, i cluster.Instance) (err error) {
+	if i.Node == "" || !HasCephFiles(tx, i.ID) || tiesGroup(tx, i) {
+		return nil
+	}
+	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, i.ID)) {
+		if v.CephFiles() && v.Place.Shared && v.Made {
+			LeaveVolume(&v, i.ID)
+			err = errors.Join(err, Volumes.Put(tx, v))
+		}
+	}
+	return err
 }
 
 // HasCephFiles reports whether an instance has a file system in Ceph.
