@@ -62,6 +62,9 @@ func (l *Launcher) withMountTokens(tokens map[string]uint64) map[string]uint64 {
 func (j *job) prepareVolume(ctx context.Context, v payload.Volume, progress func(step, message string)) (driver.Volume, error) {
 	if isMounted(v) {
 		progress("volume", "mounting volume "+v.Name) // this frees the slot, because Ceph may not answer
+		if err := j.awaitFlush(ctx); err != nil {
+			return driver.Volume{}, err
+		}
 		// The record of a first start would let each restart create a missing image again.
 		used, err := j.launcher.records.used(&j.record)
 		v.Made = v.Made || err != nil || slices.Contains(used, v.ID)
@@ -70,7 +73,8 @@ func (j *job) prepareVolume(ctx context.Context, v payload.Volume, progress func
 	if err == nil && isMounted(v) {
 		err = j.launcher.mountVolume(ctx, v, j.record.ID)
 	}
-	if isMounted(v) && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrNoCapacity)) {
+	full := errors.Is(err, cluster.ErrNoCapacity) && !errors.Is(err, storage.ErrTooManyMounts)
+	if isMounted(v) && (full || errors.Is(err, cluster.ErrUnavailable)) {
 		return ready, cluster.WithCause(err, cluster.CauseStorage)
 	}
 	if err == nil && ready.Place.Directory != "" {
@@ -100,18 +104,47 @@ func (l *Launcher) releaseVolumes(ctx context.Context, user string) (lost error)
 	return lost
 }
 
+// flush releases the volumes of the job's instance. That continues after ctx has ended, and a later
+// job gets its result.
+func (j *job) flush(ctx context.Context) error {
+	if l := j.launcher; j.owner.flushing == nil && len(l.mountsOf(j.record.ID)) > 0 {
+		result := make(chan error, 1)
+		j.owner.flushing = result
+		l.group.Go(func() { result <- l.releaseVolumes(l.life, j.record.ID) })
+	}
+	return j.awaitFlush(ctx)
+}
+
+func (j *job) awaitFlush(ctx context.Context) error {
+	o := j.owner
+	if o.flushing == nil {
+		return nil
+	}
+	select {
+	case err := <-o.flushing:
+		if o.flushing = nil; errors.Is(err, storage.ErrWritesLost) {
+			o.writesLost, err = true, nil
+		}
+		return err
+	case <-ctx.Done():
+		return cluster.WithCause(fmt.Errorf("%w: its volumes are still being flushed to Ceph", cluster.ErrUnavailable), cluster.CauseStorage)
+	}
+}
+
+const writesLostReason = "a volume in Ceph had I/O errors, which discarded the writes that were not synced"
+
 // look returns the carrier's status, and releases the volumes of one that has ended. A run whose
 // last writes were lost counts as interrupted, whatever its exit code.
 func (j *job) look(ctx context.Context) (driver.Status, error) {
 	status, err := j.driver.Status(ctx, j.record.ID)
-	if err != nil || status.Condition == driver.Running || j.prepared {
-		return status, err
+	if err == nil && status.Condition != driver.Running && !j.prepared {
+		if j.record.hasMounts() && j.launcher.fabric.removePort(j.record.ID) {
+			j.launcher.fabric.wakeUp()
+		}
+		err = j.flush(ctx)
 	}
-	if j.record.hasMounts() && j.launcher.fabric.removePort(j.record.ID) {
-		j.launcher.fabric.wakeUp()
-	}
-	if err = j.launcher.releaseVolumes(ctx, j.record.ID); errors.Is(err, storage.ErrWritesLost) {
-		status.Interrupted, status.Reason, err = true, "a volume in Ceph had I/O errors", nil
+	if j.owner.writesLost && status.Condition == driver.Ended {
+		status.Interrupted, status.Reason = true, writesLostReason
 	}
 	return status, err
 }

@@ -117,9 +117,13 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 		}
 	case start:
 		err = j.start(ctx)
+		j.owner.writesLost = j.owner.writesLost && err != nil
 	case stop:
 		if status, err = j.stop(ctx); err == nil {
-			err = j.launcher.releaseVolumes(ctx, j.record.ID)
+			err = j.flush(ctx)
+		}
+		if j.owner.writesLost {
+			status.Reason = writesLostReason
 		}
 	case change:
 		err = j.change(ctx)
@@ -134,7 +138,7 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 			err = j.discardCarrier(ctx)
 		}
 		if err == nil {
-			err = j.launcher.releaseVolumes(ctx, j.record.ID)
+			err = j.flush(ctx)
 		}
 		if err == nil && !j.record.Disposal.Moved {
 			err = j.dropVolumes(ctx)
@@ -186,7 +190,7 @@ func (j *job) create(ctx context.Context) error {
 	}
 	if j.record.hasMounts() {
 		if err := j.connect(ctx); err != nil {
-			return err
+			return driver.Classify(err)
 		}
 		instance.Network = j.instance().Network
 	}

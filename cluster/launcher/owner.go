@@ -43,6 +43,9 @@ type owner struct {
 	used  []string  // volumes that it may have written to; set by forget
 
 	volumeProblem string // see describeMount
+	// Only the operation in progress uses these two.
+	flushing   chan error // see flush
+	writesLost bool       // by the last run
 
 	atPidsLimit atomic.Bool // by the last sample
 	check       *check      // of the present run; nil without one
@@ -273,7 +276,7 @@ func (o *owner) keep() {
 // The port of an instance that has moved would attract its neighbours' frames. So would that of
 // one that has failed over, and cannot be killed while its volume hangs.
 func (o *owner) unplugged() bool {
-	if o.machine.want == cluster.WantDeleted && len(o.record.Fill) == 0 && slices.ContainsFunc(o.record.Volumes, isMounted) {
+	if o.machine.want == cluster.WantDeleted && len(o.record.Fill) == 0 && o.record.hasMounts() {
 		return true
 	}
 	return o.machine.incoming || o.record.Disposal.Moved || o.machine.finished() || o.record.Kind == cluster.KindProcess && o.machine.state() == cluster.Stopped

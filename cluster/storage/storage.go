@@ -121,6 +121,9 @@ type Mounter interface {
 // ErrWritesLost means that a file system could not be flushed, as in a power failure.
 var ErrWritesLost = fmt.Errorf("%w: I/O errors have discarded the writes that were not synced", cluster.ErrUnavailable)
 
+// ErrTooManyMounts is a limit of the node, not of the storage.
+var ErrTooManyMounts = fmt.Errorf("%w: the node has no memory to mount more volumes from Ceph; ask an operator to install its kernel module rbd", cluster.ErrNoCapacity)
+
 // Mount is the condition of a mounted volume.
 type Mount struct {
 	ID      string

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
@@ -30,6 +32,15 @@ func (j job) setAside(ctx context.Context, request task.SetAside) (result task.R
 	committed, err := j.hasCommitted(ctx, request.Restore)
 	if err != nil || j.Trash == nil {
 		return result, err
+	}
+	held, release, err := j.host.Hold(ctx, "", slices.Collect(maps.Keys(request.Deletions)))
+	if err != nil {
+		return result, err
+	}
+	defer release()
+	// A restored store may not know that the volume was recovered onto this node.
+	if at := slices.IndexFunc(held, func(h driver.Held) bool { return h.Running }); at >= 0 && !committed {
+		return result, fmt.Errorf("%w: instance %s is running with the data, which may be newer than the copy; nothing was restored", cluster.ErrConflict, held[at].Name)
 	}
 	for volume, deletion := range request.Deletions {
 		_, _, absent := j.Trash.Part(deletion, trash.VolumePart)

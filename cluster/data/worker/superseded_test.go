@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,7 +10,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
 )
 
@@ -66,4 +69,13 @@ func TestRestoreIsRepeatedIfItsDataWasGivenUp(t *testing.T) {
 	n.ok(err)
 	n.ok(n.restore())
 	n.expect("monday", "monday")
+}
+
+func TestNothingIsSetAsideUnderARunningInstance(t *testing.T) {
+	n, request := returnedNode(t)
+	n.status = driver.Running
+	if _, err := n.run(task.Request{SetAside: request}); !errors.Is(err, cluster.ErrConflict) {
+		t.Errorf("got %v, want a conflict", err)
+	}
+	n.expect("tuesday", "tuesday")
 }

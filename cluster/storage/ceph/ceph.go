@@ -180,7 +180,13 @@ type filler func(ctx context.Context, blank image) error
 // fill creates an image, writes its content unless that is nil, and marks it as complete.
 func (d *Driver) fill(ctx context.Context, name string, volume storage.Volume, content filler) error {
 	return d.whileRoom(ctx, func(ctx context.Context) error {
-		if _, err := d.rbd(ctx, "create", "--size", fmt.Sprintf("%dM", imageMiB(volume.Content, volume.SizeMiB)), "--image-feature", "layering", d.spec(name)); err != nil {
+		create := []string{"create", "--size", fmt.Sprintf("%dM", imageMiB(volume.Content, volume.SizeMiB)), "--image-feature", "layering", d.spec(name)}
+		if volume.Content == cluster.ContentFiles {
+			// Such an image is often large and almost empty, and copying or removing it or a clone
+			// takes a request for each object that it could have.
+			create = append(create, "--object-size", "32M")
+		}
+		if _, err := d.rbd(ctx, create...); err != nil {
 			return err
 		}
 		made, err := d.lookAt(ctx, name)

@@ -52,8 +52,9 @@ func (d *Driver) fence(ctx context.Context, id string, token uint64) error {
 	}
 	var obsolete []string
 	for _, h := range found.holders() {
-		// A holder with the same token ran on this node, which knows that it has ended.
-		if h.token < token && !slices.Contains(others, h.address) {
+		// A holder with the same token ran on this node, which knows that it has ended. But stopped
+		// sharers on two nodes can have the same token for a file system.
+		if (h.token < token || found.content() == cluster.ContentFiles) && !slices.Contains(others, h.address) {
 			others = append(others, h.address)
 		}
 		obsolete = append(obsolete, h.key())

@@ -2,7 +2,6 @@ package ceph
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -98,30 +97,10 @@ func fit(ctx context.Context, device, point string, mib int64) error {
 	return nil
 }
 
-// mountFitted mounts a volume, and grows its file system if necessary.
-func (m mapping) mountFitted(ctx context.Context, device string, mib int64) error {
-	attempt := func() error {
-		if err := m.mountFiles(ctx, device, false); err != nil {
-			return err
-		}
-		m.createProbe(ctx)
-		return fit(ctx, device, m.point(), mib)
-	}
-	if err := attempt(); !errors.Is(err, errNeedsRestart) {
+// resizeOffline grows a file system that is not mounted to the size of its image.
+func resizeOffline(ctx context.Context, device string) error {
+	if err := check(ctx, device, "-f"); err != nil {
 		return err
 	}
-	err := system(ctx, "umount", m.point())
-	if err == nil {
-		err = check(ctx, device, "-f")
-	}
-	if err == nil {
-		err = system(ctx, "resize2fs", device)
-	}
-	if err == nil {
-		err = attempt()
-	}
-	if errors.Is(err, errNeedsRestart) { // a volume that is too small is better than none
-		return nil
-	}
-	return err
+	return system(ctx, "resize2fs", device)
 }

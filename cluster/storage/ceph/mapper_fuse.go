@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/internal/pidfd"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -79,7 +80,7 @@ func checkMemory(root string) error {
 	var machine unix.Sysinfo_t
 	daemons, _ := filepath.Glob(filepath.Join(root, "*", daemonFile)) // the pattern is well formed
 	if unix.Sysinfo(&machine) == nil && uint64(len(daemons))*daemonBytes >= uint64(machine.Totalram)*uint64(machine.Unit)/4 {
-		return fmt.Errorf("%w: the node has no memory to mount more volumes from Ceph; ask an operator to install its kernel module rbd", cluster.ErrNoCapacity)
+		return storage.ErrTooManyMounts
 	}
 	return nil
 }

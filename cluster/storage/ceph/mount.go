@@ -131,29 +131,53 @@ func (d *Driver) mount(ctx context.Context, id string, token uint64, user string
 	if err = cmp.Or(err, found.checkContent(cluster.ContentFiles), m.remove(ctx)); err != nil {
 		return err
 	}
-	var mounted string
-	err = d.whileRoom(ctx, func(ctx context.Context) error {
+	var device string
+	err = d.whileRoom(ctx, func(ctx context.Context) (err error) {
 		if err := d.fence(ctx, id, token); err != nil {
 			return err
 		}
-		return d.withDevice(ctx, m, id, false, func(device string) error {
-			err := d.confirm(ctx, id, token)
-			if err == nil {
-				err = check(ctx, device)
-			}
-			if mounted = device; err != nil {
-				return err
-			}
-			return m.mountFitted(ctx, device, found.volumeMiB())
-		})
+		device, err = d.mountFenced(ctx, found, token, false)
+		return err
 	})
+	if errors.Is(err, errNeedsRestart) {
+		// An offline resize has no journal, so a stop of the instance must not interrupt it.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Hour)
+		defer cancel()
+		device, err = d.mountFenced(ctx, found, token, true)
+	}
 	if err != nil {
 		return err
 	}
-	if err := d.setUsers(ctx, id, mount{Device: mounted, Token: token}, []string{user}); err != nil {
+	if err := d.setUsers(ctx, id, mount{Device: device, Token: token}, []string{user}); err != nil {
 		return errors.Join(err, m.remove(context.WithoutCancel(ctx)))
 	}
 	return nil
+}
+
+// mountFenced maps, checks and mounts an image, and returns its device.
+func (d *Driver) mountFenced(ctx context.Context, found image, token uint64, resize bool) (mounted string, err error) {
+	m := d.mapping(found.name)
+	err = d.withDevice(ctx, m, found.name, false, func(device string) error {
+		err := d.confirm(ctx, found.name, token)
+		if err == nil {
+			err = check(ctx, device)
+		}
+		if err == nil && resize {
+			err = resizeOffline(ctx, device)
+		}
+		if err == nil {
+			err = m.mountFiles(ctx, device, false)
+		}
+		if mounted = device; err != nil {
+			return err
+		}
+		m.createProbe(ctx)
+		if err := fit(ctx, device, m.point(), found.volumeMiB()); !resize || !errors.Is(err, errNeedsRestart) {
+			return err
+		}
+		return nil // a volume that is still too small is better than none
+	})
+	return mounted, err
 }
 
 // setUsers records a mount with its users, unless ctx has ended: the caller may have returned, and
@@ -221,61 +245,4 @@ func (d *Driver) Flush(ctx context.Context, id string) error {
 		}
 		return cluster.Wrap(d.mapping(id).sync(ctx), "flush volume %s", id)
 	})
-}
-
-// Mounts implements storage.Mounter.
-func (d *Driver) Mounts() (all []storage.Mount) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for id, m := range d.mounted {
-		one := storage.Mount{ID: id, Token: m.Token, Users: m.Users, Stalled: m.stalled(), Broken: m.broken}
-		if m.closing.IsZero() { // otherwise this call could be the one that completes the unmount
-			bytes, full := measure(d.mapping(id).point())
-			one.UsedMiB, one.Full = max((bytes+1<<20-1)>>20, 1), full // zero means unmeasured
-		}
-		all = append(all, one)
-	}
-	return all
-}
-
-// CheckMounts implements storage.Mounter.
-func (d *Driver) CheckMounts() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for id, m := range d.mounted {
-		if m.stalled() == 0 && !m.broken {
-			go d.probe(id)
-		}
-	}
-}
-
-// createProbe allocates the block for test writes, so that they also work on a full volume. A
-// repair may have removed it.
-func (m mapping) createProbe(ctx context.Context) {
-	_ = m.writeProbe(ctx, "notrunc") // the volume works without it
-}
-
-func (m mapping) writeProbe(ctx context.Context, conversions string) error {
-	return system(ctx, "dd", "if=/dev/zero", "of="+m.probe(), "oflag=direct", "conv="+conversions, "bs=4096", "count=1", "status=none")
-}
-
-// probe overwrites one block of a mounted volume, past all caches. It blocks while Ceph does.
-func (d *Driver) probe(id string) error {
-	d.mu.Lock()
-	m := d.mounted[id]
-	if m == nil {
-		d.mu.Unlock()
-		return nil
-	}
-	m.probing = cmp.Or(m.probing, time.Now())
-	d.mu.Unlock()
-	at := d.mapping(id)
-	err := at.writeProbe(context.Background(), "notrunc,nocreat")
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	// Other errors, such as a lack of memory, say nothing about the volume.
-	if m.probing, m.broken = (time.Time{}), m.broken || m.closing.IsZero() && (isIOError(err) || !at.mounted()); m.broken {
-		return fmt.Errorf("%w: it has had I/O errors, and is mounted again once its users have stopped", cluster.ErrUnavailable)
-	}
-	return nil
 }
