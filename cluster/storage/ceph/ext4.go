@@ -27,7 +27,7 @@ const ext4Features = "none,has_journal,ext_attr,resize_inode,dir_index,filetype,
 var errDamaged = fmt.Errorf("%w: its file system is damaged", cluster.ErrInvalid)
 
 func damaged(detail string) error {
-	return fmt.Errorf("%w (%s); ask an operator to repair it with e2fsck, as docs/operate/ceph.md describes, or roll it back to a snapshot or backup", errDamaged, detail)
+	return fmt.Errorf("%w (%s); ask an operator to repair it as docs/operate/ceph.md describes, or roll it back to a snapshot or backup from before the damage", errDamaged, detail)
 }
 
 // system runs a program that works on a device or a file system. Such work is left to programs,
@@ -53,11 +53,30 @@ func format(ctx context.Context, device string) error {
 		"-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", device)
 }
 
-// check replays the journal. If the kernel has recorded errors, it also makes the repairs that are
-// safe without an operator.
-func check(ctx context.Context, device string, options ...string) error {
+func replay(ctx context.Context, device string) error {
+	return e2fsck(ctx, device, "-p", "-E", "journal_only")
+}
+
+// check replays the journal, and examines the file system if the kernel has recorded errors. It
+// repairs nothing, because even the repairs of `e2fsck -p` can remove files without a trace.
+func check(ctx context.Context, device string) error {
+	if err := replay(ctx, device); err != nil {
+		return err
+	}
+	return examine(ctx, device)
+}
+
+// examine lets e2fsck mark a file system as checked, but only if it has found no problem.
+func examine(ctx context.Context, device string, options ...string) error {
+	if err := e2fsck(ctx, device, append(options, "-n")...); err != nil {
+		return err
+	}
+	return e2fsck(ctx, device, append(options, "-p")...)
+}
+
+func e2fsck(ctx context.Context, device string, options ...string) error {
 	const corrected, uncorrected, failed = 1 | 2, 4, 8 // bits of e2fsck's exit code
-	err := system(ctx, "e2fsck", append(options, "-p", device)...)
+	err := system(ctx, "e2fsck", append(options, device)...)
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case !exited || exit.ExitCode() < 0:
@@ -71,7 +90,7 @@ func check(ctx context.Context, device string, options ...string) error {
 	if err := system(ctx, "dd", "if="+device, "of=/dev/null", "iflag=direct", "bs=4096", "count=1", "status=none"); err != nil {
 		return err
 	}
-	return damaged("e2fsck cannot repair it automatically")
+	return damaged("e2fsck finds errors")
 }
 
 // mountDevice mounts a file system. With _netdev, systemd unmounts it before it stops the network.

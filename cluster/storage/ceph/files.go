@@ -90,7 +90,7 @@ func (d *Driver) copyFileSystem(ctx context.Context, source, blank image) error 
 func (d *Driver) replayJournal(ctx context.Context, clone string) (used int64, err error) {
 	err = d.whileRoom(ctx, func(ctx context.Context) error {
 		return d.briefly(ctx, clone, false, func(m mapping, device string) error {
-			err := check(ctx, device, "-E", "journal_only")
+			err := replay(ctx, device)
 			if err == nil && mountDevice(ctx, device, m.point(), true) == nil {
 				used, _ = measure(m.point())
 			}

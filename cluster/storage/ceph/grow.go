@@ -99,7 +99,7 @@ func fit(ctx context.Context, device, point string, mib int64) error {
 
 // resizeOffline grows a file system that is not mounted to the size of its image.
 func resizeOffline(ctx context.Context, device string) error {
-	if err := check(ctx, device, "-f"); err != nil {
+	if err := examine(ctx, device, "-f"); err != nil {
 		return err
 	}
 	return system(ctx, "resize2fs", device)

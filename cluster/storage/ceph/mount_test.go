@@ -36,7 +36,7 @@ func TestFileSystems(t *testing.T) {
 			t.Run("Conformance", func(t *testing.T) { conformance(t, c, cluster.ContentFiles, with) })
 			for name, test := range map[string]func(*testing.T, cephtest.Cluster, *node){
 				"Users": testUsers, "Takeover": testTakeover, "Size": testSize, "Snapshot": testSnapshot, "NeverFormats": testNeverFormats,
-				"Zeros": testZeros, "Hang": testHang,
+				"NeverRepairs": testNeverRepairs, "Zeros": testZeros, "Hang": testHang,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, c, newNode(t, namespace(t, c), with)) })
 			}
@@ -188,6 +188,31 @@ func testNeverFormats(t *testing.T, _ cephtest.Cluster, n *node) {
 		}
 		_, err := n.Clone(ctx, uuid.NewString(), []string{id}, func(instant func(context.Context) error) error { return instant(ctx) })
 		require.NoError(t, err) // an operator takes a snapshot before the repair
+	}
+}
+
+// testNeverRepairs checks that a recorded error alone does not keep a volume from being mounted,
+// and that damage stays visible, to backups too.
+func testNeverRepairs(t *testing.T, _ cephtest.Cluster, n *node) {
+	ctx, id := t.Context(), n.create(8)
+	edit := func(command string) {
+		require.NoError(t, n.briefly(ctx, id, false, func(_ mapping, device string) error { return system(ctx, "debugfs", "-w", "-R", command, device) }))
+	}
+	const recordError = "set_super_value state 3"
+	edit(recordError)
+	writeFile(t, filepath.Join(n.use(id, 1, "user"), "note"), []byte("precious"))
+	n.leave(id, "user")
+	edit("clri files/note")
+	edit(recordError)
+	n.refuses(id, 1, errDamaged)
+	clones, err := n.Clone(ctx, uuid.NewString(), []string{id}, func(instant func(context.Context) error) error { return instant(ctx) })
+	require.NoError(t, err)
+	err = n.ReadClone(ctx, clones[0].Place.RBD.Image, func(directory string) error {
+		_, err := os.Stat(filepath.Join(directory, "note"))
+		return err
+	})
+	if err == nil || errors.Is(err, os.ErrNotExist) {
+		t.Errorf("reading the damaged file: %v, want an error that fails a backup", err)
 	}
 }
 
