@@ -34,7 +34,7 @@ func (s *session) updateVolume() *cli.Command {
 			backupFlag(func(on bool) { request.Backup = &on }),
 			wait.limit(5*time.Minute, "longest `TIME` to wait"),
 		},
-		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (v api.Volume, err error) {
+		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (v api.Volume, err error) {
 			if request.SizeMiB, err = parseSize(size); err != nil {
 				return v, err
 			}
@@ -44,7 +44,8 @@ func (s *session) updateVolume() *cli.Command {
 			if v, err = c.ConfigureVolume(ctx, args[0], request); err != nil || size == "" {
 				return v, volumes.hint(ctx, c, args[0], err)
 			}
-			return settled(ctx, wait, v, nil, func(ctx context.Context) (api.Volume, error) { return c.AwaitGrown(ctx, v) })
+			tell := func(reason string) { fmt.Fprintln(streams.Err, terminal.Printable("volume "+args[0]+": "+reason)) }
+			return settled(ctx, wait, v, nil, func(ctx context.Context) (api.Volume, error) { return c.FollowGrowth(ctx, v, tell) })
 		}),
 	})
 }

@@ -19,13 +19,23 @@ func (c *Client) ConfigureVolume(ctx context.Context, ref string, settings api.C
 
 // AwaitGrown waits until a volume's disk has grown to the volume's size.
 func (c *Client) AwaitGrown(ctx context.Context, v api.Volume) (api.Volume, error) {
+	return c.FollowGrowth(ctx, v, func(string) {})
+}
+
+// FollowGrowth is like [Client.AwaitGrown], and calls waiting with each new reason for the wait.
+func (c *Client) FollowGrowth(ctx context.Context, v api.Volume, waiting func(reason string)) (api.Volume, error) {
 	if !v.Growing {
 		return v, nil
 	}
+	told := ""
 	err := c.OnChange(ctx, []string{"volume"}, func() (bool, error) {
 		now, err := c.Volume(ctx, v.ID)
 		if err == nil {
 			v = now
+		}
+		if v.Growing && v.Reason != "" && v.Reason != told {
+			told = v.Reason
+			waiting(told)
 		}
 		return !v.Growing, err
 	})

@@ -27,7 +27,8 @@ func (u *upRun) sizeVolumes(ctx context.Context) error {
 }
 
 // chooseSizes edits the files, and returns the room that it gave to each volume. Under a quota, the
-// volumes share half of what the rest of the project leaves, so that they can still be grown.
+// volumes share a quarter of what the rest of the project leaves: a snapshot and a rollback to it
+// take a quarter each, and they must still be able to grow.
 func (u *upRun) chooseSizes(defaults api.VolumeDefaults) (room int64) {
 	var sizes []*int64 // to add the room to
 	var volumes, needed int64
@@ -61,7 +62,7 @@ func (u *upRun) chooseSizes(defaults api.VolumeDefaults) (room int64) {
 	}
 	room = compose.CephVolumeMiB
 	if defaults.FreeMiB != nil && volumes > 0 {
-		share := (*defaults.FreeMiB - needed) / 2 / volumes
+		share := (*defaults.FreeMiB - needed) / 4 / volumes
 		room = min(room, max(share-share%compose.VolumeMiB, compose.VolumeMiB))
 	}
 	for _, size := range sizes {

@@ -29,7 +29,7 @@ func TestDefaultSizesAreGenerousOnlyInCeph(t *testing.T) {
 	}{
 		"local default": {defaults: api.VolumeDefaults{Filesystems: cluster.StorageLocal}, want: []int64{1, 100, 1, 2, 3, 1}},
 		"Ceph default":  {defaults: ceph, want: []int64{100, 100, 1, 2, 103, 100}},
-		"quota":         {defaults: within(106), want: []int64{10, 10, 1, 2, 13, 10}},
+		"quota":         {defaults: within(206), want: []int64{10, 10, 1, 2, 13, 10}},
 		"no quota left": {defaults: within(0), want: []int64{1, 1, 1, 2, 4, 1}},
 		"running":       {defaults: ceph, before: running, want: []int64{100, 100, 1, 2, 103, 7}},
 		"renewed":       {defaults: ceph, before: running, renewed: []string{"db"}, want: []int64{100, 100, 1, 2, 103, 100}},
