@@ -7,7 +7,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/move"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -53,6 +55,42 @@ func TestServiceFailsOverWithItsSharers(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeletedServiceReleasesItsVolumesFromADeadNode(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		dead := w.shop(nil).Node
+		w.fake.disconnect(dead)
+		for _, name := range []string{"db", "app"} {
+			_, _, err := w.c.DeleteService(w.ctx, w.tenant.ID, name, false)
+			require.NoError(w.t, err)
+		}
+		time.Sleep(time.Minute)
+		w.shop(nil)
+		w.untilServing(2, dead)
+	})
+}
+
+func TestRollbackContinuesAfterAFailover(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		w.copies = true
+		w.restart()
+		db := w.shop(nil)
+		taken, err := w.c.CreateSnapshot(w.ctx, w.tenant.ID, snapshot.Request{Name: "good", Volume: "v1"})
+		require.NoError(w.t, err)
+		time.Sleep(time.Second)
+		w.fake.disconnect(db.Node)
+		var rollback cluster.Restore
+		w.write(func(tx store.Tx) (err error) { // as if the death were not known yet
+			taken, _ = state.Snapshots.Get(tx, taken.ID)
+			rollback, err = subject.Rollback(tx, subject.VolumeTarget(state.MountsOf(tx, db.ID)[0].Volume), subject.FromSnapshot(taken), subject.RollbackOptions{})
+			return err
+		})
+		w.untilMoved(db)
+		if rollback, _ = state.Restores.Get(w.db.Latest(), rollback.ID); rollback.State != cluster.CopyReady {
+			t.Errorf("the rollback is %s: %s", rollback.State, rollback.Reason)
+		}
+	})
 }
 
 func TestOneSharerKeepsItsGroupOnAMissingNode(t *testing.T) {

@@ -51,6 +51,9 @@ func (w cephWorld) probe(_ context.Context, node string, request task.Request, _
 			err = cluster.ErrUnavailable
 		}
 	})
+	if request.Snapshot != nil {
+		result.Parts = request.Snapshot.Capture.Volumes
+	}
 	return result, err
 }
 

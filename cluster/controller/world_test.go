@@ -19,7 +19,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
+	"github.com/ciaocloud/ciao/cluster/controller/restore"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -49,6 +51,7 @@ type world struct {
 	sharedPorts bool
 	services    bool        // their loop runs; without it, tests write their rows
 	tasks       task.Runner // if it is set, the loops of moves run
+	copies      bool        // and so do those of snapshots and restores
 	stop        func()
 	done        chan error
 	tenant      cluster.Tenant
@@ -118,6 +121,7 @@ func (w *world) lead() {
 	w.stop = cancel
 	r, done, services := w.r, w.done, w.services
 	w.c.Attach(w.fake)
+	copies := w.copies
 	env := loop.Env{Store: w.db, Logger: w.c.logger, Site: w.c.site, Overcommit: w.c.overcommit, Tasks: w.tasks}
 	go func() {
 		var loops sync.WaitGroup
@@ -127,6 +131,10 @@ func (w *world) lead() {
 		if env.Tasks != nil {
 			loops.Go(func() { _ = move.Run(ctx, env) })
 			loops.Go(func() { _ = collect.Run(ctx, env) })
+		}
+		if copies {
+			loops.Go(func() { _ = snapshot.Run(ctx, env) })
+			loops.Go(func() { _ = restore.Run(ctx, env) })
 		}
 		if services {
 			loops.Go(func() { _ = service.Run(ctx, env) })
@@ -316,6 +324,11 @@ func checkTenant(t *testing.T, r store.Reader, tenant cluster.Tenant) {
 	for v := range state.Volumes.By(r, state.ByTenant, tenant.ID) {
 		sum.Volumes++
 		sum.DiskMiB += v.SizeMiB
+	}
+	for s := range state.Snapshots.By(r, state.ByTenant, tenant.ID) {
+		if s.Node == "" { // in Ceph; tests write local ones without charging for them
+			sum.DiskMiB += s.SizeMiB
+		}
 	}
 	// their volumes are reserved, and made with them
 	for batch := range state.Batches.By(r, state.ByTenant, tenant.ID) {

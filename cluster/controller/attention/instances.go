@@ -170,7 +170,7 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 	case cluster.CauseEngine:
 		summary, detail, next = "is on a node whose engine does not answer", "", explain(askOperator)
 	case cluster.CauseStorage:
-		summary, next = "cannot use a volume in Ceph", explain("Grow the volume if it is full; otherwise ask an operator to check Ceph")
+		summary, next = "cannot use a volume in Ceph", explain("Unless the volume itself is full, ask an operator to check Ceph")
 	case cluster.CauseOutgrown:
 		summary, next = "was stopped", explain("Start it and delete files, or first declare the size that it needs")
 	case cluster.CausePull:

@@ -20,6 +20,7 @@ type Copies struct {
 	Mixed    bool              // it has backups, but none together with its instance's other data
 	Whole    string            // if that other data is from another copy: the command that restores all of it
 	Deleted  string            // the name of its newest backup that can be undeleted
+	Snapshot string            // the name of its newest snapshot in Ceph, if it has no backup
 }
 
 // Recovery returns the step that gets the most of a volume's or instance's lost data back.
@@ -39,6 +40,8 @@ func Recovery(noun, name string, copies Copies) cluster.NextStep {
 		next.Advice, next.Command = "The instance's other data was restored from another instant, so restore all of it", copies.Whole
 	case copies.Mixed:
 		next.Advice, next.Command = "No backup has all of the data from one instant; choose backups, and roll back to them by name", "ciao list backups"
+	case copies.Snapshot != "":
+		next.Advice, next.Command = "Restore it from a snapshot that is in Ceph", fmt.Sprintf("ciao rollback %s %s --to %s", noun, name, copies.Snapshot)
 	case copies.Backup != "":
 		next.Advice, next.Command = "Restore it from "+copies.Backup, fmt.Sprintf("ciao rollback %s %s --to latest", noun, name)
 	case copies.Deleted != "":

@@ -48,7 +48,7 @@ func busy(r store.Reader, group []cluster.Instance) string {
 		switch {
 		case i.Arriving != "": // its source is sealed, and could neither take it back nor be released
 			return "it was moving to that node; if the node will not return, `ciao evacuate --lost --restore` gives it back to its source"
-		case restoring:
+		case restoring && !state.AwaitsRollback(r, i):
 			return "its data is being restored"
 		case moving:
 			return "it moves with its data"

@@ -62,7 +62,7 @@ func plan(s situation) step {
 	case before.State == cluster.CopyPending, before.State == cluster.CopyRunning:
 		return step{reason: "keeping the present data as snapshot " + before.Name}
 	default:
-		return step{action: fail, reason: "cannot keep the present data as a snapshot (make room, or erase it for good with --discard): " + before.Reason}
+		return step{action: fail, reason: "cannot keep the present data as a snapshot (remove the cause and try again; --discard erases that data for good): " + before.Reason}
 	}
 	for _, i := range s.users {
 		if s.awaits(i) {

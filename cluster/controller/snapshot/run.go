@@ -182,6 +182,9 @@ func liveOf(r store.Reader, s cluster.Snapshot) (live subject.Live, err error) {
 		live, err = describe(r, s.Tenant, "", id)
 	}
 	if err == nil && live.Node == "" {
+		if n, _ := state.Nodes.Get(r, s.Node); n.State == cluster.NodeMissing || state.CutOffFromCeph(n) {
+			s.Node = "" // its users have failed over
+		}
 		if live.Node = cmp.Or(s.Node, subject.ChooseNode(r, cluster.FeatureSnapshots, live.Subject.Volumes)); live.Node == "" {
 			err = errors.New(noCephNode)
 		}

@@ -25,7 +25,8 @@ const (
 type Failover struct {
 	// Group is the instance, followed by those that must share its node. All or none of them move.
 	Group []cluster.Instance
-	// Wanted says that a member asks for a failover and should be running, despite any Hindrance.
+	// Wanted says that a member asks for a failover, and should be running or must release its
+	// volumes. It ignores any Hindrance.
 	Wanted bool
 
 	Hindrance Hindrance // empty if it would fail over
@@ -44,7 +45,7 @@ func FailoverOf(r store.Reader, i cluster.Instance) (f Failover) {
 	asked := false
 	for _, member := range f.Group {
 		if asksForFailover(r, member) {
-			asked, f.Wanted = true, f.Wanted || shouldRun(r, member)
+			asked, f.Wanted = true, f.Wanted || shouldRun(r, member) || blocksVolumes(r, member)
 		}
 		if f.Possible() {
 			f.check(r, member)
@@ -62,7 +63,7 @@ func asksForFailover(r store.Reader, i cluster.Instance) bool {
 		return i.Job == "" && !isOneOff(i)
 	}
 	s, managed := managingService(r, i)
-	return managed && s.Spec.OnLost != cluster.WaitForLost && HasCephFiles(r, i.ID)
+	return (managed || s.Deleting) && s.Spec.OnLost != cluster.WaitForLost && HasCephFiles(r, i.ID)
 }
 
 // shouldRun includes a container or process that its service is restarting or replacing, because
@@ -73,6 +74,20 @@ func shouldRun(r store.Reader, i cluster.Instance) bool {
 		return s.Spec.Count > 0
 	}
 	return wantedRunning(i) && !leaving
+}
+
+// blocksVolumes reports whether the deletion of a container or process, or its stop for a rollback,
+// would keep its volumes in Ceph from their next user until its node returns.
+func blocksVolumes(r store.Reader, i cluster.Instance) bool {
+	return (i.Retired || i.Desired == cluster.WantDeleted || AwaitsRollback(r, i)) && HasCephFiles(r, i.ID)
+}
+
+// AwaitsRollback reports whether a container or process is part of a rollback that waits for its
+// instances to stop, and can then run on any node.
+func AwaitsRollback(r store.Reader, i cluster.Instance) bool {
+	restore, _ := RestoreOf(r, i)
+	local := func(p cluster.Part) bool { return p.Storage != cluster.StorageCeph }
+	return i.Kind != cluster.KindVM && restore.State == cluster.CopyPending && restore.Node == "" && !slices.ContainsFunc(restore.Parts, local)
 }
 
 // Scratch reports whether a volume is a local file system that a failover creates anew.

@@ -2,6 +2,7 @@ package survey
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/attention"
@@ -19,7 +20,23 @@ func (s Survey) recoveryOfVolume(v cluster.Volume) cluster.NextStep {
 func (s Survey) copiesOf(data subject.Target, chosen subject.Copy, err error) attention.Copies {
 	partly, _ := errors.AsType[subject.PartlyRestoredError](err)
 	deleted := subject.Backups{Store: s.Store}.Deleted(data)
-	return attention.Copies{Backup: chosen.Title, Mixed: errors.Is(err, cluster.ErrConflict), Whole: partly.Command, Deleted: deleted}
+	copies := attention.Copies{Backup: chosen.Title, Mixed: errors.Is(err, cluster.ErrConflict), Whole: partly.Command, Deleted: deleted}
+	if data.Instance == nil && copies == (attention.Copies{}) {
+		copies.Snapshot = s.snapshotInCeph(data.Volumes[0])
+	}
+	return copies
+}
+
+// snapshotInCeph names the newest snapshot that a local volume has from its time in Ceph, if any.
+func (s Survey) snapshotInCeph(v cluster.Volume) string {
+	var newest cluster.Snapshot
+	for one := range state.Snapshots.By(s.Store, state.ByTenant, v.Tenant) {
+		has := slices.ContainsFunc(one.Parts, func(p cluster.Part) bool { return p.Volume == v.ID })
+		if has && one.State == cluster.CopyReady && one.Node == "" && one.Taken.After(newest.Taken) {
+			newest = one
+		}
+	}
+	return newest.Name
 }
 
 // recoveryOfInstance returns the first step to get an instance's lost data back.

@@ -51,7 +51,9 @@ func all(outages ...outage) outage {
 func (f *Forecast) worstOutage(instances []cluster.Instance) outage {
 	first, serving := map[string]cluster.Instance{}, map[string]bool{} // by node
 	for _, i := range instances {
-		if i.Node == "" || i.Retired || (i.Desired != cluster.WantActive || state.Ended(i.State)) && !i.Member.Restarting {
+		restore, _ := state.RestoreOf(f.r, i)
+		restarts := i.Member.Restarting || slices.Contains(restore.Resume, i.ID)
+		if i.Node == "" || i.Retired || (i.Desired != cluster.WantActive || state.Ended(i.State)) && !restarts {
 			continue
 		}
 		if _, known := first[i.Node]; !known {
@@ -149,6 +151,9 @@ func (f *Forecast) restart(i cluster.Instance) outage {
 		return lasting(why, advise("Ask an operator for another node that suits it"))
 	}
 	if why := recovery.Obstacle(f.r, f.Overcommit, i); failover.Possible() && why != "" {
+		if state.Restored(f.r) {
+			return lasting(why, advise("Ask an operator to check the restored store, and to settle it"))
+		}
 		return lasting(why)
 	}
 	makeRoom := advise("Lower its requirements, or ask an operator for more room")

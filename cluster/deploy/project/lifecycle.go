@@ -114,7 +114,7 @@ func (p *Project) missingWarner() func(api.Instance) {
 		if away && !warned[i.Node] {
 			warned[i.Node] = true
 			p.warn("waiting for the node of %s, which does not answer; the request stays if you interrupt this, "+
-				"and if the node is gone for good, an operator can restore its data from backups with `ciao evacuate --lost --restore %s`", i.Name, i.Node)
+				"and if the node is gone for good, an operator can run `ciao evacuate --lost --restore %s`, which restores its local data from backups", i.Name, i.Node)
 		}
 	}
 }

@@ -204,6 +204,10 @@ func (g *serviceGoal) revive(ctx context.Context, now *Project, s api.Service) (
 		case i.Desired == cluster.WantActive && crashing(i): // cuts its restart backoff short
 			_, err = c.StopInstance(ctx, i.ID)
 			waiting = append(waiting, was)
+		case i.Desired == cluster.WantStopped && i.State == cluster.Missing: // it starts only if it can fail over
+			if _, err = c.StartInstance(ctx, i.ID); errors.Is(err, cluster.ErrConflict) {
+				waiting, err = append(waiting, was), nil
+			}
 		case i.Desired == cluster.WantStopped && i.State != cluster.Stopped && i.State != cluster.Failed:
 			waiting = append(waiting, was)
 		case g.replaces && i.Revision != s.Revision && !i.OnlyCopy: // it must not run its old revision once more
