@@ -84,7 +84,9 @@ type fakeNode struct {
 	changes    map[string]payload.VolumeReport
 	kept       []string // volumes on its disk, by no order; deleting one takes it away
 	tokens     map[string]uint64
-	waiting    []string // instances whose own data a move has brought
+	waiting    []string                          // instances whose own data a move has brought
+	inCeph     map[string][]payload.TenantVolume // by instance; reported while the node has it
+	images     []string                          // that it finds in Ceph
 	snapshots  bool
 	mesh       payload.Mesh
 	closedPort bool // WireGuard gets no answers
@@ -422,6 +424,11 @@ func (f *fakeCluster) volume(node *fakeNode, o payload.VolumeOrder) {
 	f.orders = append(f.orders, volumeOrder{node.id, o})
 	report := payload.VolumeReport{Volume: o.Volume.ID, State: cluster.VolumeAvailable}
 	switch change := o.Change; {
+	case o.Stray && o.Volume.Storage == cluster.StorageCeph:
+		report.State, report.Stray, report.Was = cluster.VolumeGone, true, &o.Volume
+		if slices.Contains(node.images, o.Volume.ID) {
+			report.Kept = o.Deletion
+		}
 	case o.Stray && node.volumes[o.Volume.ID] != "" && node.instances[node.volumes[o.Volume.ID]] != nil:
 		report.State, report.Stray = cluster.VolumeAttached, true
 	case o.Stray && !slices.Contains(node.kept, o.Volume.ID):
@@ -553,6 +560,10 @@ func (f *fakeCluster) inventory(node *fakeNode) {
 			body.Volumes, body.Tokens, body.Waiting = slices.Clone(node.kept), node.tokens, node.waiting
 		}
 		body.Instances = reports[body.Part*part : min(len(reports), (body.Part+1)*part)]
+		body.InCeph = nil
+		for _, i := range body.Instances {
+			body.InCeph = append(body.InCeph, node.inCeph[i.Instance]...)
+		}
 		f.tell(node.id, ssntp.Inventory, body)
 	}
 }

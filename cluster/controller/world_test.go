@@ -33,6 +33,7 @@ import (
 // world is a controller with its store and a scripted cluster, in a synctest bubble.
 type world struct {
 	revokedFile string // empty keeps no list
+	keepDeleted time.Duration
 
 	t         *testing.T
 	ctx       context.Context
@@ -99,6 +100,7 @@ func (w *world) open(backend store.Backend) {
 	meter, address := &state.Meter{}, "controller:8889"
 	config := Config{Store: db, Meter: meter, Address: address, Disks: w.disks, Filesystems: w.files, Authority: w.authority, SharedPorts: w.sharedPorts}
 	lead := reconciler.Config{Store: db, Meter: meter, Address: address, Timing: w.timing, Authority: w.authority, MaxEvents: w.maxEvents, Lone: w.lone, SharedPorts: w.sharedPorts}
+	config.KeepDeleted, lead.KeepDeleted = w.keepDeleted, w.keepDeleted
 	if w.revokedFile != "" {
 		list, err := certs.WatchRevocations(w.revokedFile, w.authority.Certificate, slog.New(slog.DiscardHandler))
 		if err != nil {

@@ -15,10 +15,12 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// One frame has 1 MiB. A report takes up to about 1 KiB, the id of a volume 38 bytes.
+// One frame has 1 MiB. A report takes up to about 1 KiB, the id of a volume 38 bytes, and the
+// description of one in Ceph 200 bytes.
 const (
 	inventoryPart    = 500
 	inventoryVolumes = 4000
+	inventoryInCeph  = 250
 )
 
 // sendInventory sends everything that the node has, in as many frames as necessary, with no other
@@ -28,6 +30,8 @@ func (l *Launcher) sendInventory(ctx context.Context, to ssntp.ID) error {
 	reports := l.reports()
 	volumes, evicted, waiting := l.volumesHere(ctx), l.config.Trash.Evicted(), l.awaited()
 	parts := max(1, (len(reports)+inventoryPart-1)/inventoryPart, (max(len(volumes), len(evicted), len(waiting))+inventoryVolumes-1)/inventoryVolumes)
+	inCeph := l.volumesInCeph()
+	parts = max(parts, (len(inCeph)+inventoryInCeph-1)/inventoryInCeph)
 	for part := range parts {
 		body := payload.Inventory{State: state, Node: status, Part: part, Parts: parts}
 		body.Instances = partOf(reports, part, inventoryPart)
@@ -36,6 +40,7 @@ func (l *Launcher) sendInventory(ctx context.Context, to ssntp.ID) error {
 		if part == 0 {
 			body.Tokens = l.withMountTokens(body.Tokens)
 		}
+		body.InCeph = partOf(inCeph, part, inventoryInCeph)
 		body.Waiting = partOf(waiting, part, inventoryVolumes)
 		body.Evicted = partOf(evicted, part, inventoryVolumes)
 		body.HasSnapshots = part == 0 && l.config.hasSnapshots()

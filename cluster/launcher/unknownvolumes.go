@@ -26,9 +26,45 @@ func (l *Launcher) volumesHere(ctx context.Context) []string {
 	return ids
 }
 
+// volumesInCeph describes the volumes in Ceph that the node's instances have, running or not.
+func (l *Launcher) volumesInCeph() (all []payload.TenantVolume) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	seen := map[string]bool{}
+	for _, o := range l.owners {
+		for _, v := range o.volumes {
+			if v.Storage == cluster.StorageCeph && !seen[v.ID] {
+				seen[v.ID] = true
+				brief := payload.Volume{ID: v.ID, Name: v.Name, Content: v.Content, SizeMiB: v.SizeMiB, Token: v.Token}
+				all = append(all, payload.TenantVolume{Tenant: o.reported.Tenant, Volume: brief})
+			}
+		}
+	}
+	return all
+}
+
+// findStrayInCeph reports whether Ceph keeps a stray's image. It never changes the image.
+func (l *Launcher) findStrayInCeph(o payload.VolumeOrder) {
+	report := payload.VolumeReport{Volume: o.Volume.ID, State: cluster.VolumeGone, Stray: true, Was: &o.Volume}
+	keeper, err := l.keeperOf(o.Volume)
+	if err == nil {
+		_, err = keeper.Find(l.life, o.Volume.ID)
+	}
+	if err == nil {
+		report.Kept = o.Deletion
+	} else if !errors.Is(err, cluster.ErrNotFound) {
+		report.State, report.Reason = cluster.VolumeFailed, bounded(err.Error())
+	}
+	l.reportVolume(report)
+}
+
 // deleteStray deletes a volume that the controller does not know, unless an instance here has it.
 // The controller deletes an unknown instance before it deletes that instance's volumes.
 func (l *Launcher) deleteStray(o payload.VolumeOrder) {
+	if o.Volume.Storage == cluster.StorageCeph {
+		l.findStrayInCeph(o)
+		return
+	}
 	id, keeper := o.Volume.ID, l.config.Storage
 	if keeper == nil {
 		return

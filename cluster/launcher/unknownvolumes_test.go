@@ -129,3 +129,24 @@ func TestVolumesOfDeletedInstances(t *testing.T) {
 		t.Errorf("left: %v, %v", left, err)
 	}
 }
+
+func TestVolumesInCephAreReportedAndNeverDeletedAsStrays(t *testing.T) {
+	n, store := withShared(newWorld(t))
+	s := startWithVolume(1, 5)
+	id := s.Volumes[0].ID
+	n.send(ssntp.Start, n.id.String(), s)
+	n.becomes(s.Instance, cluster.Active)
+	n.stop()
+	n.run()
+	if got := n.listed[len(n.listed)-1].InCeph; len(got) != 1 || got[0].Tenant != s.Tenant || got[0].Volume.ID != id {
+		t.Errorf("it reports %+v", got)
+	}
+	for id, kept := range map[string]string{id: "deletion", uuid.NewString(): ""} {
+		v := payload.Volume{ID: id, Storage: cluster.StorageCeph}
+		n.send(ssntp.Volume, n.id.String(), payload.VolumeOrder{Volume: v, Delete: true, Stray: true, Deletion: "deletion"})
+		n.eventually("the answer", func() bool { return n.volumes[id].State == cluster.VolumeGone && n.volumes[id].Kept == kept })
+	}
+	if store.count("delete") != 0 {
+		t.Error("an image was deleted")
+	}
+}

@@ -102,6 +102,14 @@ type Inventory struct {
 	// ids of instances that have data on the node, but have yet to be created there; each part has
 	// some of them
 	Waiting []string `cbor:"113,keyasint,omitempty"`
+	// the volumes in Ceph that the node's instances have; each part has some of them
+	InCeph []TenantVolume `cbor:"114,keyasint,omitempty"`
+}
+
+// TenantVolume describes a volume to a controller whose store may not know it.
+type TenantVolume struct {
+	Tenant string `cbor:"1,keyasint"`
+	Volume Volume `cbor:"2,keyasint"`
 }
 
 // InstanceReport is the state of one instance, in the body of InstanceState (agent, netagent →

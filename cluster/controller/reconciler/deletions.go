@@ -121,22 +121,31 @@ func (keep retention) recordUnreported(tx store.Tx, v cluster.Volume) error {
 // recordStray records a stray that a node has kept, if its tenant is known.
 func (keep retention) recordStray(tx store.Tx, node string, report payload.VolumeReport) error {
 	v, err := state.Volumes.Get(tx, report.Volume)
-	if was := report.Was; err != nil {
-		if was == nil || !cluster.ValidID(report.Volume) || was.SizeMiB < 1 || was.SizeMiB > cluster.MaxVolumeMiB {
+	if err != nil {
+		var valid bool
+		if v, valid = describedVolume(report.Volume, report.Tenant, report.Was); !valid {
 			return nil
-		}
-		v = cluster.Volume{ID: report.Volume, Tenant: report.Tenant, Content: cluster.ContentFiles, SizeMiB: was.SizeMiB}
-		if was.Content == cluster.ContentDisk {
-			v.Content = was.Content
-		}
-		if was.Name != v.ID && cluster.ValidName(was.Name) {
-			v.Name = was.Name
 		}
 	}
 	v.Storage = cluster.StorageLocal
 	d := copies.DeletedVolume(report.Kept, v, node)
 	d.Superseded, keep = superseded(v, node), keep.ofStray(v, node)
 	return copies.RecordDeletion(tx, d, time.Duration(keep), keep.keeps(v))
+}
+
+// describedVolume returns a volume without a row, as a node describes it.
+func describedVolume(id, tenant string, was *payload.Volume) (v cluster.Volume, valid bool) {
+	if was == nil || !cluster.ValidID(id) || was.SizeMiB < 1 || was.SizeMiB > cluster.MaxVolumeMiB {
+		return v, false
+	}
+	v = cluster.Volume{ID: id, Tenant: tenant, Content: cluster.ContentFiles, SizeMiB: was.SizeMiB}
+	if was.Content == cluster.ContentDisk {
+		v.Content = was.Content
+	}
+	if was.Name != v.ID && cluster.ValidName(was.Name) {
+		v.Name = was.Name
+	}
+	return v, true
 }
 
 // maxParts bounds the parts that a node may report of one instance.

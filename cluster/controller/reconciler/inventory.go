@@ -24,7 +24,9 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 	known := r.node(node)
 	if body.Part == 0 || known.parts == nil {
 		known.parts = map[int][]payload.InstanceReport{}
+		known.inCeph = nil
 	}
+	known.inCeph = append(known.inCeph, body.InCeph...)
 	known.parts[body.Part] = body.Instances
 	for _, report := range body.Instances {
 		r.report(node, report, came)
@@ -40,7 +42,8 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 			reports[report.Instance] = report
 		}
 	}
-	known.parts = nil
+	r.inspectCeph(node, known.inCeph)
+	known.parts, known.inCeph = nil, nil
 	r.checked(node)
 	r.spoke(node, reports)
 	r.answers(node, reports)

@@ -26,6 +26,7 @@ type node struct {
 	missing bool // the grace time has passed
 	spoken  bool // it has reported all that it has since the restore
 	parts   map[int][]payload.InstanceReport
+	inCeph  []payload.TenantVolume // of those parts
 	// when it was last asked what became of commands; zero: never, or it was lost since
 	asked    time.Time
 	asks     int               // questions in a row without an answer

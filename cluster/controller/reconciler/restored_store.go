@@ -26,17 +26,20 @@ type restoredNotes struct {
 	// the cluster was restored on new machines, so nothing is placed or adopted
 	relocated bool
 	lookups   lookups // they outlast the settling
+	// by volume id; they outlast the settling, too
+	cephStrays map[string]*cephStray
 }
 
 func newRestoredNotes() restoredNotes {
 	return restoredNotes{
-		unknown:   map[string]map[string]time.Time{},
-		announced: map[string]store.Tx{},
-		absent:    map[string]bool{},
-		claimants: map[string]bool{},
-		compared:  map[string]bool{},
-		keepers:   map[string]bool{},
-		lookups:   lookups{},
+		unknown:    map[string]map[string]time.Time{},
+		announced:  map[string]store.Tx{},
+		absent:     map[string]bool{},
+		claimants:  map[string]bool{},
+		compared:   map[string]bool{},
+		keepers:    map[string]bool{},
+		lookups:    lookups{},
+		cephStrays: map[string]*cephStray{},
 	}
 }
 

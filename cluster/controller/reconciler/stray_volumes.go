@@ -152,6 +152,10 @@ func (r *Reconciler) inspectAgain(node string) {
 // strayReport logs what became of a stray volume. If an unknown instance still has the volume, the
 // node is told again later.
 func (r *Reconciler) strayReport(node string, report payload.VolumeReport) {
+	if report.Was != nil && report.Was.Storage == cluster.StorageCeph {
+		r.cephStrayReport(node, report)
+		return
+	}
 	if report.Kept != "" {
 		r.edits = append(r.edits, edit{cost: 4, apply: func(tx store.Tx) (func(), error) { return nil, r.keep.recordStray(tx, node, report) }})
 	}
