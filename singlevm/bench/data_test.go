@@ -26,8 +26,9 @@ const (
 	repeats = 7
 )
 
-// BenchmarkData measures deletions, snapshots, backups, restores, resizing and moves, each beside
-// its baseline. BASELINE names another checkout, whose deletions and command are then measured too.
+// BenchmarkData measures deletions, snapshots, backups, restores, resizing, moves and a database in
+// Ceph, each beside its baseline. BASELINE names another checkout, whose deletions and command are
+// then measured too.
 func BenchmarkData(b *testing.B) {
 	require.Command(b, "restic", "qemu-img")
 	if root := os.Getenv("BASELINE"); root != "" {
@@ -38,6 +39,7 @@ func BenchmarkData(b *testing.B) {
 			newDataCluster(m).deletion(false)
 		})
 	}
+	b.Run("Ceph", benchmarkCeph) // on a cluster of its own
 	d := newDataCluster(newMachine(b))
 	for _, part := range []struct {
 		name    string
