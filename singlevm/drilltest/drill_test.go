@@ -18,6 +18,7 @@ import (
 
 	"github.com/ciaocloud/ciao/bat/programs"
 	"github.com/ciaocloud/ciao/bat/programs/programstest"
+	"github.com/ciaocloud/ciao/cluster/storage/ceph/cephtest"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
@@ -68,10 +69,11 @@ func seed(t *testing.T) uint64 {
 // drill is what the rounds of one test share, even if they need a new site.
 type drill struct {
 	router           *machinetest.Router
-	images           []string      // archives for `docker load`
-	candidate        string        // the program under test
-	hold             time.Duration // the least duration of a fault
-	nat, encrypt     bool          // how sites are set up
+	images           []string          // archives for `docker load`
+	candidate        string            // the program under test
+	hold             time.Duration     // the least duration of a fault
+	nat, encrypt     bool              // how sites are set up
+	ceph             *cephtest.Cluster // nil if volumes are local
 	journal, summary *log.Logger
 }
 
@@ -124,6 +126,9 @@ func (d *drill) newSite(t *testing.T, program string) *site {
 	require.NoError(t, s.build(ctx, program))
 	if err := s.awaitHealth(ctx); err != nil {
 		t.Fatalf("before any fault, %v\n%s", err, s.describe(ctx, s.members[0]))
+	}
+	if d.ceph != nil && d.ceph.RBD(t, "ls", cephtest.Pool) == "" {
+		t.Fatal("the database's volume is not in Ceph")
 	}
 	d.summaryf("set up %v in %s", s.members, since(began))
 	return s

@@ -61,6 +61,7 @@ func (s *site) build(ctx context.Context, program string) (err error) {
 	}
 	o := operation{steps: []step{
 		s.command(first, found...),
+		s.useCeph,
 		func(ctx context.Context) error { return s.join(ctx, s.members[1], first) },
 		func(ctx context.Context) error { return s.join(ctx, s.members[2], first) },
 		s.command(first, "promote", "node", s.members[1].Name, s.members[2].Name),
