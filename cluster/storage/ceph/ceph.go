@@ -298,7 +298,8 @@ const (
 // trash, and removes it with the last of them.
 func (d *Driver) remove(ctx context.Context, id string) error {
 	for try := 1; ; try++ {
-		if err := d.expel(ctx, id); err != nil {
+		// After an interrupted `rbd rm`, the image is still listed but cannot be opened.
+		if err := d.expel(ctx, id); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 			return err
 		}
 		_, err := d.rbd(ctx, "rm", "--no-progress", "--rbd-move-parent-to-trash-on-remove=true", d.spec(id))
