@@ -216,15 +216,16 @@ func tellConverted(tx store.Tx, m cluster.Move) error {
 // switchBack ends a committed conversion whose node was lost before it confirmed the installation.
 // No instance has used the new copy, and the old one is intact.
 func switchBack(tx store.Tx, m *cluster.Move, failure error) error {
-	former := cluster.StorageCeph
+	former, remedy := cluster.StorageCeph, ""
 	if m.Storage == former {
 		former = cluster.StorageLocal
+		remedy = " Ceph has a complete copy that is newer than any backup; docs/operate/maintenance.md tells an operator how to recover it."
 	}
 	m.Phase = cluster.MoveFailed
 	blame(m, failure)
 	return errors.Join(
 		edit(tx, state.Volumes, m.Volumes, func(v *cluster.Volume) bool { assign(v, former, m.From); return true }),
 		settleArrival(tx, *m, false),
-		tell(tx, *m, cluster.Warning, "MovedBack", fmt.Sprintf("The move of %s has failed, so it is back in storage %s.", m.Name, former)),
+		tell(tx, *m, cluster.Warning, "MovedBack", fmt.Sprintf("The move of %s has failed, so it is back in storage %s.", m.Name, former)+remedy),
 		end(tx, m))
 }

@@ -185,6 +185,9 @@ func (w worker) install(ctx context.Context, m cluster.Move) error {
 		reason := "the target has yet to install its copy: " + err.Error()
 		if view := w.Store.Latest(); !connected(view, m.To) && m.Converts() {
 			reason += "; if it will not return, `ciao evacuate --lost --restore " + nodeName(view, m.To) + "` undoes the move"
+			if m.Storage == cluster.StorageCeph {
+				reason += ", and docs/operate/maintenance.md says how to recover its copy in Ceph, which is newer than any backup"
+			}
 		} else if !connected(view, m.To) {
 			reason += "; if it will not return, `ciao evacuate --lost --restore " + nodeName(view, m.To) + "` gives the data back to the source"
 		}
