@@ -400,8 +400,16 @@ func testFull(t *testing.T, c cephtest.Cluster) {
 	if !errors.Is(err, cluster.ErrNoCapacity) {
 		t.Errorf("made in a full Ceph: %v, want no capacity", err)
 	}
-	if err := d.Delete(t.Context(), id); err != nil {
-		t.Error(err)
+	// Whether a full Ceph can delete depends on its version. The driver must not claim so falsely.
+	err = d.Delete(t.Context(), id)
+	if left := strings.Contains(c.RBD(t, "ls", cephtest.Pool), id); left != errors.Is(err, cluster.ErrNoCapacity) {
+		t.Errorf("delete: %v; the image remains: %t", err, left)
+	}
+	c.Ceph(t, "osd", "set-full-ratio", "0.95")
+	for deadline := time.Now().Add(time.Minute); d.Delete(t.Context(), id) != nil; time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the image cannot be deleted after the full ratio was raised")
+		}
 	}
 }
 

@@ -175,6 +175,8 @@ func (d *Driver) classify(program string, failed error, said string) error {
 		return fmt.Errorf("%w: this node's QEMU has no driver for RBD; install it (Debian: qemu-block-extra)", cluster.ErrInvalid)
 	case strings.Contains(said, "output file is smaller than input file"):
 		return fmt.Errorf("%w: its initial content is larger than the volume", cluster.ErrInvalid)
+	case strings.Contains(all, "failed to add image to trash: (28)"): // `rbd rm` then claims that the image does not exist
+		return fmt.Errorf("%w: Ceph is too full to delete an image; ask an operator to raise its full ratio for a while", cluster.ErrNoCapacity)
 	case strings.Contains(said, "No space left on device"), strings.Contains(said, "Disk quota exceeded"):
 		return fmt.Errorf("%w: Ceph is full: %s", cluster.ErrNoCapacity, said)
 	case program == "rbd" && strings.Contains(said, "connect to the cluster") && code != int(syscall.EACCES):
