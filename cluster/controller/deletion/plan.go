@@ -12,11 +12,16 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-// step purges a deletion, or removes its row.
+// keepAfterRestore is how long deleted data in Ceph outlasts the settling of a restored store. The
+// volume may have been undeleted and written to since that store's backup.
+const keepAfterRestore = 24 * time.Hour
+
+// step purges a deletion, extends it, or removes its row.
 type step struct {
 	id     string
-	forget bool   // remove the row; no node needs to be told
-	why    string // why it is purged early, for an event
+	forget bool      // remove the row; no node needs to be told
+	why    string    // why it is purged early, for an event
+	until  time.Time // if set, its new expiry
 }
 
 type decision struct {
@@ -46,6 +51,10 @@ func plan(r store.Reader, now time.Time) decision {
 		case d.Purging:
 		case beingUndone(r, d):
 			p.remind(now.Add(time.Minute))
+		case d.Node == inCeph && state.Restored(r):
+			if p.remind(now.Add(time.Hour)); d.Expires.Sub(now) < keepAfterRestore+time.Hour {
+				p.steps = append(p.steps, step{id: d.ID, until: now.Add(keepAfterRestore + 2*time.Hour).UTC()})
+			}
 		case expired:
 			p.steps = append(p.steps, step{id: d.ID})
 		default:

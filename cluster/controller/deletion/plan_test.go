@@ -168,6 +168,19 @@ func TestUnsettledStoreErasesNothingInCeph(t *testing.T) {
 	}
 }
 
+func TestUnsettledStoreExtendsDeletionsInCeph(t *testing.T) {
+	w := newWorld(t)
+	d := w.deleted("data", inCeph, 25)
+	w.change(func(tx store.Tx) error { return state.Unsettle(tx, "here") })
+	for _, s := range plan(w.db.Latest(), w.now).steps {
+		w.change(s.take)
+	}
+	w.plans()
+	if d, _ = state.Deletions.Get(w.db.Latest(), d.ID); d.Purging || d.Expires.Sub(w.now) < 24*time.Hour {
+		t.Errorf("got %+v", d)
+	}
+}
+
 func TestUndeleteInCeph(t *testing.T) {
 	w := newWorld(t)
 	w.deleted("data", inCeph, 2)

@@ -58,6 +58,10 @@ func (s step) take(tx store.Tx) error {
 	if err != nil || !s.forget && (d.Purging || beingUndone(tx, d)) {
 		return nil
 	}
+	if !s.until.IsZero() {
+		d.Expires = s.until
+		return state.Deletions.Put(tx, d)
+	}
 	if s.why != "" && !d.Purging {
 		message := fmt.Sprintf("The deleted data of %s was erased early, because %s.", subject.Title(d.Subject), s.why)
 		err = state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Tenant: d.Tenant, Node: d.Node, Reason: "DataPurged", Message: message})
