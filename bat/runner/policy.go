@@ -117,7 +117,9 @@ func (p *policy) apply(o bat.Outcome) bat.Outcome {
 		return o
 	}
 	for _, a := range p.Skips {
-		if slices.Contains(a.tests, o.Name()) {
+		// Policies that predate the suite ceph say with this test that there is no Ceph.
+		withoutCeph := a.Test == "volume/InCeph" && strings.HasPrefix(o.Name(), "ceph/")
+		if slices.Contains(a.tests, o.Name()) || withoutCeph {
 			o.Reason += fmt.Sprintf(" (allowed by %s:%d: %s)", p.file, a.line, oneLine(a.Reason))
 			return o
 		}
