@@ -170,6 +170,20 @@ func TestOnlyANodeThatAloneIsCutOffFromCephLosesItsInstances(t *testing.T) {
 	})
 }
 
+func TestServiceLeavesADeadEngine(t *testing.T) {
+	inCephWorld(t, func(w cephWorld) {
+		db := w.shop(nil)
+		w.fake.with(func() {
+			w.fake.nodes[db.Node].faults = []payload.Fault{deadEngine}
+			w.fake.inventory(w.fake.nodes[db.Node])
+		})
+		w.untilMoved(db)
+		if w.untilServing(2, db.Node); len(w.copiesOf(db.ID)) != 1 {
+			t.Error("the old copy is not deleted")
+		}
+	})
+}
+
 func TestStoppedSharerFollowsItsGroup(t *testing.T) {
 	inCephWorld(t, func(w cephWorld) {
 		require.NoError(w.t, w.createSharers("guest", 1, "v1+"))

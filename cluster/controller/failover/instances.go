@@ -74,7 +74,7 @@ func (m *mover) round(ctx context.Context, now time.Time) (again time.Time, err 
 
 // overdue reports whether an instance has waited long enough for its node.
 func (m *mover) overdue(r store.Reader, i cluster.Instance) bool {
-	if n, _ := state.Nodes.Get(r, i.Node); n.State == cluster.NodeMissing {
+	if n, _ := state.Nodes.Get(r, i.Node); n.State == cluster.NodeMissing || state.EngineFailed(n) && !state.CutOffFromCeph(n) {
 		return state.PastGrace(i)
 	}
 	found, is := m.alone.Load(i.Node)

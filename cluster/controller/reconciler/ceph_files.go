@@ -70,7 +70,7 @@ func (r *Reconciler) collectOldCopy(before, i cluster.Instance) {
 	if known == nil || i.Node == before.Node {
 		return
 	}
-	if state.CutOffFromCeph(cluster.Node{State: known.state, Faults: known.faults}) {
+	if n := (cluster.Node{State: known.state, Faults: known.faults}); state.CutOffFromCeph(n) || state.EngineFailed(n) && i.Displaced {
 		r.order(ssntp.RequestInventory, before.Node, nil)
 	}
 }

@@ -13,13 +13,14 @@ import (
 )
 
 // MayFailOver reports whether a failover is wanted for an instance's group, and its node is
-// missing, or cut off from the group's volumes in Ceph.
+// missing, cut off from the group's volumes in Ceph, or without the engine that runs it.
 func MayFailOver(r store.Reader, i cluster.Instance) bool {
 	if !state.MayRun(i) {
 		return false
 	}
 	n, err := state.Nodes.Get(r, i.Node)
-	failed := n.State == cluster.NodeMissing || state.CutOffFromCeph(n) && state.SharedStorage(r, i.ID) != ""
+	failed := n.State == cluster.NodeMissing || state.CutOffFromCeph(n) && state.SharedStorage(r, i.ID) != "" ||
+		state.EngineFailed(n) && i.Kind == cluster.KindContainer
 	return err == nil && failed && state.FailoverOf(r, i).Wanted
 }
 
@@ -72,6 +73,8 @@ func FailOver(tx store.Tx, i cluster.Instance) error {
 	reason := "node " + s.name + " is unreachable"
 	if state.CutOffFromCeph(n) {
 		reason = "node " + s.name + " cannot reach Ceph"
+	} else if state.EngineFailed(n) {
+		reason = "the engine of node " + s.name + " does not answer"
 	}
 	for _, member := range slices.Backward(state.FailoverOf(tx, i).Group) {
 		if member.Node != n.ID || tx.Operations() >= operationsPerTransaction {

@@ -168,3 +168,10 @@ func (f Failover) Fits(r store.Reader, overcommit cluster.Overcommit, roomOn fun
 func CutOffFromCeph(n cluster.Node) bool {
 	return n.State != cluster.NodeMissing && slices.ContainsFunc(n.Faults, func(f cluster.Fault) bool { return f.Cause == cluster.CauseStorage })
 }
+
+// EngineFailed reports whether a connected node is set aside because its container engine is dead.
+func EngineFailed(n cluster.Node) bool {
+	return n.State != cluster.NodeMissing && slices.ContainsFunc(n.Faults, func(f cluster.Fault) bool {
+		return f.Cause == cluster.CauseEngine && f.Kind == cluster.KindContainer && f.FailsOver()
+	})
+}
