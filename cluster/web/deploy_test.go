@@ -91,7 +91,7 @@ func TestDeployWithFilesAndSecrets(t *testing.T) {
 
 	u.Form(plan).Press("Deploy") // a double click
 	deployPlan(t, c, u, plan).Expect(t, http.StatusOK, `id="addresses"`, ":8080</a>")
-	lacking(t, u.Get("/t/blue/projects/shop"), "hush").Expect(t, http.StatusOK, "Version 1, from", "nginx:${TAG}", "See the result")
+	lacking(t, u.Get("/t/blue/projects/shop"), "hush").Expect(t, http.StatusOK, "Version 1, from", "nginx:${TAG}", "See the result", `id="survival-shop-`)
 	packed := u.Get("/t/blue/projects/shop/files.zip").HTML
 	archive := made(zip.NewReader(strings.NewReader(packed), int64(len(packed))))(t)
 	for name, want := range map[string]string{"compose.yaml": text, "logo.png": logo, "conf/site.conf": conf, ".env": "TAG=1\nTOKEN=" + cluster.Withheld + "\n"} {
