@@ -81,7 +81,7 @@ func testReplace(t *testing.T, c cephtest.Cluster) {
 	stale := begin(t, place)
 	stale.write(t, "second", true)
 	for _, want := range []string{"first", "third"} { // a repetition changes nothing
-		require.NoError(t, d.Stage(t.Context(), restore, storage.Volume{ID: id, SizeMiB: 1}, clone.Place))
+		require.NoError(t, d.Stage(t.Context(), restore, storage.Volume{ID: id, Content: cluster.ContentDisk, SizeMiB: 1}, clone.Place))
 		require.NoError(t, errors.Join(d.Commit(t.Context(), restore, id), d.Drop(t.Context(), restore)))
 		wantNote(t, place, want)
 		writeNote(t, place, "third")
@@ -95,14 +95,14 @@ func testReplace(t *testing.T, c cephtest.Cluster) {
 
 	file, fresh := disk.Qcow2(filepath.Join(t.TempDir(), "disk.qcow2")), uuid.NewString()
 	require.NoError(t, disk.Import(t.Context(), strings.NewReader("file"+strings.Repeat("\x00", 508)), 512, file.Path))
-	require.NoError(t, d.Stage(t.Context(), restore, storage.Volume{ID: fresh, SizeMiB: 2}, storage.Place{File: file}))
+	require.NoError(t, d.Stage(t.Context(), restore, storage.Volume{ID: fresh, Content: cluster.ContentDisk, SizeMiB: 2}, storage.Place{File: file}))
 	require.NoError(t, d.Commit(t.Context(), restore, fresh))
 	created, err := d.Find(t.Context(), fresh)
 	require.NoError(t, err)
 	wantNote(t, created, "file")
 
 	abandoned := uuid.NewString()
-	require.NoError(t, errors.Join(d.Stage(t.Context(), abandoned, storage.Volume{ID: id}, storage.Place{File: file}), d.Drop(t.Context(), abandoned)))
+	require.NoError(t, errors.Join(d.Stage(t.Context(), abandoned, storage.Volume{ID: id, Content: cluster.ContentDisk}, storage.Place{File: file}), d.Drop(t.Context(), abandoned)))
 	wantNote(t, place, "third")
 	wantImages(t, c, d, id, fresh)
 }
@@ -118,7 +118,7 @@ func testInterruptedCommit(t *testing.T, c cephtest.Cluster) {
 	for step := range 3 {
 		writeNote(t, place, "present")
 		restore := uuid.NewString()
-		require.NoError(t, d.Stage(t.Context(), restore, storage.Volume{ID: id}, clone.Place))
+		require.NoError(t, d.Stage(t.Context(), restore, storage.Volume{ID: id, Content: cluster.ContentDisk}, clone.Place))
 		c.RBD(t, "rename", d.spec(id), d.spec(imageName(replaced, restore, id)))
 		if other := []string{replaced, "", staged}[step]; other != "" { // during the first or the second rename
 			_, err := d.rados(t.Context(), "cp", "rbd_id."+imageName(other, restore, id), "rbd_id."+id)
