@@ -96,6 +96,7 @@ type CreateVolume struct {
 // VolumeDefaults helps a client to choose the sizes of new volumes.
 type VolumeDefaults struct {
 	Filesystems cluster.Storage `json:"filesystems" doc:"local or ceph: the storage of a new filesystem volume that names none"`
+	Ceph        bool            `json:"ceph" doc:"the cluster has Ceph, so volumes can ask for it"`
 	FreeMiB     *int64          `json:"free_mib,omitempty" doc:"what is left of the tenant's quota disk_mib; absent if that is unlimited"`
 }
 

@@ -51,7 +51,7 @@ func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume
 func (s *Server) volumeDefaults(ctx context.Context, _ *struct{ ForTenant }) (api.VolumeDefaults, error) {
 	sample := cluster.Volume{Content: cluster.ContentFiles}
 	s.config.Controller.Site().DecideStorage(&sample)
-	defaults := api.VolumeDefaults{Filesystems: storageOf(sample)}
+	defaults := api.VolumeDefaults{Filesystems: storageOf(sample), Ceph: s.config.Controller.Site().Disks == cluster.StorageCeph}
 	quota, used, err := s.config.Controller.Quota(ctx, scopeOf(ctx), scopeOf(ctx))
 	if quota.DiskMiB != cluster.Unlimited {
 		defaults.FreeMiB = new(max(0, int64(quota.DiskMiB)-used.DiskMiB))

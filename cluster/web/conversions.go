@@ -5,10 +5,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// convertButton returns the button on the page of a filesystem volume.
+// convertButton returns the button on the page of a filesystem volume, if there is another storage.
 func convertButton(r *request, v api.Volume) []button {
 	if v.Content != cluster.ContentFiles || v.Move != "" || r.Tenant.ID == "" {
 		return nil
+	}
+	if v.Storage != cluster.StorageCeph {
+		if defaults, err := r.Client.VolumeDefaults(r.Context()); err != nil || !defaults.Ceph {
+			return nil
+		}
 	}
 	return []button{{Label: "Change storage…", Path: r.Path("volumes", v.ID, "convert"), operation: "convert-volume"}}
 }
