@@ -34,6 +34,10 @@ const (
 	CauseClaimedVolume Cause = "claimed-volume" // another service uses the volume
 )
 
+// CauseGrant is the cause of a start that waits for a granted directory or device, and of a [Stay]
+// because no other node has the instance's grants.
+const CauseGrant Cause = "grant"
+
 // CauseChanged is the cause of a conflict with a precondition: the resource has changed since the
 // caller read it.
 const CauseChanged Cause = "changed"

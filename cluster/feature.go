@@ -68,6 +68,8 @@ const (
 	FeatureRotation Feature = "rotation" // it can replace the CA
 
 	FeatureCephFiles Feature = "ceph_files" // it mounts file systems that are in Ceph
+
+	FeatureHostResources Feature = "host_resources" // it gives containers granted directories and devices
 )
 
 // Features are those of this program.
@@ -82,7 +84,7 @@ func Features() []Feature {
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
 		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies, FeatureIngressPorts,
 		FeatureIngress, FeatureRouteOptions, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
-		FeatureMesh, FeatureRotation, FeatureCephFiles,
+		FeatureMesh, FeatureRotation, FeatureCephFiles, FeatureHostResources,
 	}
 }
 

@@ -25,6 +25,7 @@ func (s WorkloadSpec) validateContainer(problems *Problems) {
 	problems.AddIf(s.Hostname != "" && (len(s.Hostname) > maxKernelHostname || !hostName.MatchString(s.Hostname)),
 		"hostname", "%.80q is not a host name; use at most %d letters, digits, hyphens, underscores and dots", s.Hostname, maxKernelHostname)
 	s.validateTmpfs(problems)
+	s.validateGrants(problems)
 	s.validateUlimits(problems)
 	s.validateSysctls(problems)
 	s.validateGroups(problems)
@@ -80,6 +81,8 @@ func (o Options) withoutContainer(kind Kind, problems *Problems) {
 		}
 		problems.AddIf(key.set, key.path, "is for containers; %s", remedy)
 	}
+	problems.AddIf(len(o.HostMounts) > 0, "host_mounts", "is for containers; use a volume, or kind: container")
+	problems.AddIf(len(o.Devices) > 0, "devices", "is for containers; use kind: container")
 }
 
 var (
@@ -143,7 +146,7 @@ func (s WorkloadSpec) validateTmpfs(problems *Problems) {
 	most := s.Requirements.Most().MemoryMiB
 	for n, t := range s.Tmpfs {
 		at, earlier := fmt.Sprintf("tmpfs[%d].", n), s
-		earlier.Tmpfs = s.Tmpfs[:n]
+		earlier.Tmpfs, earlier.HostMounts = s.Tmpfs[:n], nil
 		if t.Target != "/dev/shm" {
 			VolumePlace{Target: t.Target}.Check(at, KindContainer, problems)
 		}

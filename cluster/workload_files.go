@@ -134,7 +134,7 @@ func fileCollision(target string, others []File) string {
 	return ""
 }
 
-// MountProblem says why the instance's files, secrets or tmpfs rule out a volume at the target, or
+// MountProblem says why the instance's files, secrets or mounts rule out a volume at the target, or
 // returns "". A file may be inside a writable volume. A container's may be inside a read-only one,
 // too, if the volume has a file there to mount it on.
 func (s WorkloadSpec) MountProblem(target string, readOnly bool) string {
@@ -147,6 +147,9 @@ func (s WorkloadSpec) MountProblem(target string, readOnly bool) string {
 	}
 	if slices.ContainsFunc(s.Tmpfs, func(t Tmpfs) bool { return t.Target == target }) {
 		return fmt.Sprintf("%.100q is already the target of a tmpfs; remove one of the two", target)
+	}
+	if slices.ContainsFunc(s.HostMounts, func(m HostMount) bool { return m.Target == target }) {
+		return fmt.Sprintf("%.100q is already the target of a host mount; remove one of the two", target)
 	}
 	for _, secret := range s.SecretFiles() {
 		if secret.Mounted && collides(secret.Target) {

@@ -36,6 +36,9 @@ type Options struct {
 
 	UnsetEnvironment []string `json:"unset_environment,omitempty" maxItems:"2048" doc:"container: variables of the image that its programs do not get"`
 
+	HostMounts []HostMount `json:"host_mounts,omitempty" maxItems:"32" doc:"container: directories of its node that an operator has granted"`
+	Devices    []Device    `json:"devices,omitempty" maxItems:"32" doc:"container: devices of its node that an operator has granted"`
+
 	SecurityGroups []string `json:"security_groups,omitempty" null:"refused" want:"a list of groups such as [db]" maxItems:"8" doc:"names of the security groups that its instances are members of"`
 
 	Snapshot *SnapshotOptions `json:"snapshot,omitempty" doc:"how snapshots and backups copy it while it runs"`
@@ -126,6 +129,9 @@ func (o Options) features() (needs []Feature) {
 	}
 	if len(o.PortSysctls()) > 0 {
 		needs = append(needs, FeaturePortSysctls)
+	}
+	if len(o.HostMounts)+len(o.Devices) > 0 {
+		needs = append(needs, FeatureHostResources)
 	}
 	if len(o.SecurityGroups) > 0 {
 		needs = append(needs, FeatureSecurityGroups)

@@ -48,6 +48,10 @@ type PlacementRequest struct {
 	Peers string `cbor:"60,keyasint,omitempty"`
 	// ids of instances that do not count among Peers, because they are about to be deleted
 	Leaving []string `cbor:"61,keyasint,omitempty"`
+	// the names of its grants; if it has any, only GrantNodes can run it
+	Grants []string `cbor:"170,keyasint,omitempty"`
+	// ids of the nodes that have all of Grants
+	GrantNodes []string `cbor:"171,keyasint,omitempty"`
 }
 
 // Start makes the receiving node start an instance (controller → agent, netagent).
@@ -69,6 +73,15 @@ type Start struct {
 	// as in PlacementRequest; the node reports it as Spread, so that a new scheduler learns it
 	Peers string `cbor:"60,keyasint,omitempty"`
 	Root  uint64 `cbor:"70,keyasint,omitempty"` // see cluster.Instance
+	// those of Spec's grants that the tenant has on the receiving node
+	Grants []Grant `cbor:"170,keyasint,omitempty"`
+}
+
+// Grant is what a node has to know of a grant.
+type Grant struct {
+	Name       string               `cbor:"1,keyasint"`
+	Resource   cluster.HostResource `cbor:"2,keyasint"`
+	MountPoint string               `cbor:"3,keyasint,omitempty"` // see cluster.GrantNode
 }
 
 // RequestInventory asks a node to report all its instances (controller → agent, netagent). Older

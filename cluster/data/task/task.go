@@ -39,6 +39,9 @@ type Request struct {
 	// ProbeStorage succeeds if the node reaches Ceph now.
 	ProbeStorage bool `json:"probe_storage,omitempty"`
 
+	// CheckGrant succeeds if the node can give the resource to containers.
+	CheckGrant *cluster.HostResource `json:"check_grant,omitempty"`
+
 	Move *Move `json:"move,omitempty"`
 
 	Files *Files `json:"files,omitempty"`
@@ -82,6 +85,8 @@ type Result struct {
 	Missing     []string   `json:"missing,omitempty"`     // Maintain with Expect
 
 	Files cluster.FileList `json:"files,omitzero"` // Files with a Limit
+
+	Grant cluster.GrantNode `json:"grant,omitzero"` // CheckGrant; without Node
 
 	// see MoveStep
 	Port      uint16    `json:"port,omitempty"`
