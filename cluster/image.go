@@ -20,6 +20,8 @@ type Image struct {
 	Bytes  int64       `json:"bytes"` // of the content
 	// size of the disk in the image, as a VM sees it
 	DiskBytes int64 `json:"disk_bytes,omitempty"`
+	// before it is active, the declared one, if any; empty for uploads of earlier releases
+	Architecture Architecture `json:"architecture,omitempty"`
 	// what an archive unpacks to on a node; 0 for disks, and for uploads of earlier releases
 	UnpackedBytes int64 `json:"unpacked_bytes,omitempty"`
 	// sha256:HEX of the content; before it is active, the expected one, if any
@@ -90,11 +92,13 @@ type ImageContent struct {
 	Bytes  int64       `json:"bytes"`
 	// size of the disk in the image, as a VM sees it
 	DiskBytes int64 `json:"disk_bytes,omitempty"`
+
+	Architecture Architecture `json:"architecture,omitempty"` // see Image
 }
 
 // Content is what instances keep of an active image.
 func (i Image) Content() ImageContent {
-	return ImageContent{ID: i.ID, Name: i.Name, Digest: i.Digest, Format: i.Format, Bytes: i.Bytes, DiskBytes: i.DiskBytes}
+	return ImageContent{ID: i.ID, Name: i.Name, Digest: i.Digest, Format: i.Format, Bytes: i.Bytes, DiskBytes: i.DiskBytes, Architecture: i.Architecture}
 }
 
 var (

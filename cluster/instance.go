@@ -126,6 +126,8 @@ func (v ImageVolumes) Exist() bool { return v == HasImageVolumes || v == Covered
 type Refusal struct {
 	Node   string `json:"node" doc:"id of the node"`
 	Reason string `json:"reason" doc:"the node's error message"`
+
+	Architecture Architecture `json:"architecture,omitempty" doc:"the node's architecture, if the image does not exist for it"`
 }
 
 // Resources are what the instance holds of its node and of its tenant's quota. A released one holds

@@ -47,6 +47,8 @@ type Node struct {
 	Underlay  []netip.Addr      `json:"underlay,omitempty"`
 	Version   string            `json:"version,omitempty"`
 	Labels    map[string]string `json:"labels,omitempty"` // from its operator
+	// empty if its version does not report one; see Architecture.OrDefault
+	Architecture Architecture `json:"architecture,omitempty"`
 	// what its version knows beyond the first release
 	Features []Feature `json:"features,omitempty"`
 	// shared storages that its instances reach

@@ -63,6 +63,8 @@ type Volume struct {
 	DeclaredMiB int64 `json:"declared_mib,omitempty"`
 	// Token when a conversion last decided Storage; it orders the conversions that nodes remember
 	Converted uint64 `json:"converted,omitempty"`
+	// of the operating system on a disk, if known; it matters only to a VM that boots from the disk
+	Architecture Architecture `json:"architecture,omitempty"`
 
 	Lineage   string `json:"lineage,omitempty"`   // see LineageID
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data

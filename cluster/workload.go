@@ -153,6 +153,8 @@ type Requirements struct {
 	Node string `json:"node,omitempty"` // id of the only node that can run it
 	// host name of the only node that can run it
 	Hostname string `json:"hostname,omitempty"`
+	// only nodes of this architecture can run it; empty leaves that to its image
+	Architecture Architecture `json:"architecture,omitempty"`
 	// only nodes with all of these labels can run it
 	Labels map[string]string `json:"labels,omitempty"`
 	// name of a group: all of the tenant's instances in the group run on one node
@@ -302,6 +304,7 @@ func (r Requirements) validate(problems *Problems) {
 	problems.AddIf(r.Node != "" && !ValidID(r.Node), "requirements.node", "%q is not the id of a node; `ciao list nodes` shows them", r.Node)
 	problems.AddIf(len(r.Hostname) > maxHostname, "requirements.hostname", "must be at most %d bytes; `ciao list nodes` shows host names", maxHostname)
 	problems.AddLabels("requirements.labels", r.Labels)
+	r.Architecture.Check("requirements.architecture", problems)
 	for _, group := range []struct{ path, name string }{{"requirements.together", r.Together}, {"requirements.spread", r.Spread}} {
 		problems.AddIf(group.name != "" && !ValidName(group.name), group.path, "%q is not a valid group name; use lower-case letters, digits and hyphens", group.name)
 	}

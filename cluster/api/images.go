@@ -22,6 +22,8 @@ type Image struct {
 	Origin     string              `json:"origin,omitempty" doc:"the uploader's fingerprint of what it made the content from"`
 	Reason     string              `json:"reason" doc:"why the last upload was refused"`
 	Created    time.Time           `json:"created"`
+
+	Architecture cluster.Architecture `json:"architecture,omitempty" doc:"amd64, arm64, or any if it has a variant for both or no programs; absent if it is not known"`
 }
 
 // CreateImage creates an image. Its content is uploaded afterwards.
@@ -33,6 +35,8 @@ type CreateImage struct {
 	Digest     string              `json:"digest,omitempty" maxLength:"71" doc:"expected digest, as sha256:HEX"`
 	Project    string              `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
 	Origin     string              `json:"origin,omitempty" maxLength:"128" doc:"a fingerprint of what the content was made from, by which the uploader recognizes it later"`
+
+	Architecture cluster.Architecture `json:"architecture,omitempty" doc:"amd64 or arm64; detected if empty; a disk that does not tell is amd64, unless all nodes are arm64"`
 }
 
 // UpdateImage renames an image.

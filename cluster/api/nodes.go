@@ -45,6 +45,8 @@ type Node struct {
 	Restores           []string           `json:"restores,omitempty" doc:"in that answer: the ids of the restores that it has begun, and of the unfinished ones of an earlier evacuation"`
 	Seen               time.Time          `json:"seen" doc:"when it last reported"`
 
+	Architecture cluster.Architecture `json:"architecture,omitempty" doc:"amd64 or arm64; absent until it has reported"`
+
 	Attention *cluster.Concern `json:"attention,omitempty" doc:"why it needs attention; absent if it does not"`
 }
 

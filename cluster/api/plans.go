@@ -77,7 +77,9 @@ type Plan struct {
 
 	Unused   []string    `json:"unused,omitempty" doc:"the images in the request's collect that nothing uses"`
 	Secrets  []PutResult `json:"secrets,omitempty" doc:"one for each secret of the request, in its order"`
-	Platform string      `json:"platform,omitempty" doc:"the platform that uploaded container images must have, such as linux/amd64"`
+	Platform string      `json:"platform,omitempty" doc:"the default platform for container images, such as linux/amd64"`
+
+	Architectures []cluster.Architecture `json:"architectures,omitempty" doc:"of the nodes that run containers"`
 
 	Rollbacks    []Applied `json:"rollbacks,omitempty" doc:"one for each rollback of the request, in its order"`
 	Repositories []Applied `json:"repositories,omitempty" doc:"one for each repository of the request, in its order"`

@@ -63,6 +63,8 @@ type Requirements struct {
 	Together  string            `json:"together,omitempty" doc:"name of a group: all of the tenant's instances of this group are on one node"`
 	Spread    string            `json:"spread,omitempty" doc:"name of a group: the tenant's instances of this group run on different nodes"`
 
+	Architecture cluster.Architecture `json:"architecture,omitempty" doc:"run only on amd64 or arm64 nodes; if empty, on those that its image exists for"`
+
 	Placement cluster.PlacementPolicy `json:"placement,omitempty" doc:"how its node is chosen: first-fit, round-robin, spread, pack or e-pvm; the cluster's policy if empty"`
 
 	Limits Limits `json:"limits,omitzero" required:"false" doc:"containers and processes: what it may use beyond vcpus and memory_mib"`

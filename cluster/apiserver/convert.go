@@ -120,7 +120,7 @@ func specOf(w api.CreateWorkload) (cluster.WorkloadSpec, error) {
 		Requirements: cluster.Requirements{
 			MemoryMiB: w.Requirements.MemoryMiB, DiskMiB: w.Requirements.DiskMiB, Pids: w.Requirements.Pids, Node: w.Requirements.Node, Hostname: w.Requirements.Hostname,
 			Labels: w.Requirements.Labels, Together: w.Requirements.Together, Spread: w.Requirements.Spread,
-			Placement: w.Requirements.Placement,
+			Placement: w.Requirements.Placement, Architecture: w.Requirements.Architecture,
 		},
 		Privileged: w.Privileged, NewPrivileges: w.NewPrivileges, Restart: w.Restart, OnExit: w.OnExit, Drain: w.Drain,
 		Options: w.Options,

@@ -52,6 +52,8 @@ type ImageRequest struct {
 	Digest     string              // that the content must have; empty: any
 	Project    string              // that it belongs to, if any
 	Origin     string              // see cluster.Image
+
+	Architecture cluster.Architecture // empty: detected
 }
 
 // ImageUpload is an image with the number of bytes that were received.

@@ -21,6 +21,8 @@ type PlacementRequest struct {
 	Kind       cluster.Kind      `cbor:"4,keyasint"`
 	Role       cluster.NodeRole  `cbor:"5,keyasint"`
 	Resources  cluster.Resources `cbor:"6,keyasint"`
+	// only nodes of this architecture can run it
+	Architecture cluster.Architecture `cbor:"180,keyasint,omitempty"`
 	// id of the only node that can run it
 	Node string `cbor:"7,keyasint,omitempty"`
 	// host name of the only node that can run it

@@ -51,6 +51,8 @@ type NodeStatus struct {
 	Underlay  []netip.Addr       `cbor:"6,keyasint"`
 	Version   string             `cbor:"7,keyasint"`
 	Labels    map[string]string  `cbor:"8,keyasint,omitempty"`
+	// empty in earlier releases
+	Architecture cluster.Architecture `cbor:"180,keyasint,omitempty"`
 	// of Full: one sentence for the operator
 	Reason string `cbor:"9,keyasint,omitempty"`
 	// it is Full because a part of the node does not work, not because it has no room

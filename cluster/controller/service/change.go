@@ -42,6 +42,8 @@ var changes = map[string]change{
 	"backup":                 relabel,
 	"security_groups":        relabel,
 
+	"requirements.architecture": replace,
+
 	"health": recheck,
 
 	"on_exit":                 restart,
