@@ -78,6 +78,12 @@ type SharedSettings struct {
 	Controller SharedController `json:"controller"`
 	Network    SharedNetwork    `json:"network"`
 	Storage    SharedStorage    `json:"storage"`
+	Launcher   SharedLauncher   `json:"launcher,omitzero" required:"false"`
+}
+
+// SharedLauncher is the part launcher of SharedSettings.
+type SharedLauncher struct {
+	CPUModel string `json:"cpu_model,omitempty"`
 }
 
 // SharedScheduler is the part scheduler of SharedSettings.

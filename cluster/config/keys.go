@@ -112,6 +112,8 @@ type Launcher struct {
 	Statistics       cluster.Duration `yaml:"statistics"` // period of samples
 	// a guest that has not asked for its address by then is reported
 	GuestGrace cluster.Duration `yaml:"guest_grace"`
+	// the CPU that virtual machines get on x86-64 nodes; empty is host, the node's own
+	CPUModel string `yaml:"cpu_model,omitempty"`
 	// most MiB of unused images that are kept
 	ImageCacheMiB int64 `yaml:"image_cache_mib"`
 	// TCP port on which the node receives moves

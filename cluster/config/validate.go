@@ -39,6 +39,7 @@ func (c *Cluster) validate() cluster.Problems {
 		problems.AddIf(role != string(cluster.Compute) && role != string(cluster.Network), fmt.Sprintf("launcher.roles[%d]", i), "%q is not a role of a node; use compute or network", role)
 	}
 	c.Launcher.validateKinds(&problems)
+	c.Launcher.validateCPUModel(&problems)
 	if problem := cluster.PlacementPolicy(c.Scheduler.Placement).Problem(); problem != "" {
 		problems.Add("scheduler.placement", "%s", problem)
 	}

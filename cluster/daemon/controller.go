@@ -309,6 +309,7 @@ func (e Environment) shared() api.SharedSettings {
 			Blocked:  append([]string{}, c.Network.Blocked...), // a list, also where it is empty
 			Allowed:  c.Network.Allowed,
 		},
-		Storage: api.SharedStorage{Ceph: api.SharedCeph(c.Storage.Ceph), Filesystems: string(c.Storage.Filesystems)},
+		Storage:  api.SharedStorage{Ceph: api.SharedCeph(c.Storage.Ceph), Filesystems: string(c.Storage.Filesystems)},
+		Launcher: api.SharedLauncher{CPUModel: c.Launcher.CPUModel},
 	}
 }

@@ -63,6 +63,7 @@ func keysOf(c config.Cluster) []key {
 		{path: "controller.node_grace", value: c.Controller.NodeGrace},
 		{path: "controller.queue", value: c.Controller.Queue},
 		{path: "controller.max_image_mib", value: c.Controller.MaxImage},
+		{path: "launcher.cpu_model", value: c.Launcher.CPUModel},
 		{path: "storage.filesystems", value: c.Storage.Filesystems},
 		{path: "ingress.dns_hook", value: c.Ingress.DNSHook},
 		{path: "web.url", value: web.URL, group: serving},
