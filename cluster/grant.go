@@ -24,6 +24,9 @@ type Grant struct {
 	Created time.Time   `json:"created"`
 }
 
+// MaxGrantNodes bounds the nodes of a grant.
+const MaxGrantNodes = 256
+
 // On returns what a node has found, if the grant is for that node.
 func (g Grant) On(node string) (GrantNode, bool) {
 	at := slices.IndexFunc(g.Nodes, func(n GrantNode) bool { return n.Node == node })

@@ -215,7 +215,7 @@ type UpdatePolicy struct {
 	// a pointer, because 0s is a choice
 	Stable    *Duration     `json:"stable,omitempty" doc:"how long an updated instance must stay ready before the next one is updated; 10s by default"`
 	Deadline  Duration      `json:"deadline,omitempty" doc:"time in which an updated instance must become ready; 5m by default"`
-	OnFailure FailurePolicy `json:"on_failure,omitempty" doc:"rollback or pause; the default is rollback, and pause for a workload with writable volumes"`
+	OnFailure FailurePolicy `json:"on_failure,omitempty" doc:"rollback or pause; the default is rollback, and pause for a workload with writable volumes or host mounts"`
 }
 
 // FailurePolicy says what follows an update that failed.
@@ -296,7 +296,7 @@ const (
 // Policy is the service's update policy with its defaults.
 func (s Service) Policy() UpdatePolicy {
 	p, stable, onFailure := s.Spec.Update, DefaultStable, RollBackOnFailure
-	if slices.ContainsFunc(s.Current.Spec.Volumes, func(v VolumeSpec) bool { return !v.ReadOnly }) {
+	if slices.ContainsFunc(s.Current.Spec.Volumes, func(v VolumeSpec) bool { return !v.ReadOnly }) || s.Current.Spec.WritesHostMounts() {
 		onFailure = PauseOnFailure // the new revision may have migrated the data
 	}
 	p.Parallel, p.Stable = cmp.Or(p.Parallel, 1), cmp.Or(p.Stable, &stable)
@@ -305,11 +305,11 @@ func (s Service) Policy() UpdatePolicy {
 }
 
 // Lost is the service's policy for instances on missing nodes. By default it replaces only what has
-// no data or partner on its node. An ephemeral, read-only copy of an image is not data.
+// no data, grant or partner on its node. An ephemeral, read-only copy of an image is not data.
 func (s Service) Lost() LostPolicy {
 	spec := s.Current.Spec
 	mayHoldData := func(v VolumeSpec) bool { return !v.Ephemeral || !v.ReadOnly || v.Image == "" }
-	if spec.Kind == KindVM || slices.ContainsFunc(spec.Volumes, mayHoldData) || spec.Requirements.Together != "" {
+	if spec.Kind == KindVM || slices.ContainsFunc(spec.Volumes, mayHoldData) || spec.Requirements.Together != "" || spec.UsesGrants() {
 		return cmp.Or(s.Spec.OnLost, WaitForLost)
 	}
 	return cmp.Or(s.Spec.OnLost, ReplaceLost)

@@ -38,6 +38,14 @@ func (o Options) Grants() (names []string) {
 	return slices.Compact(names)
 }
 
+// UsesGrants reports whether the options have a host mount or a device.
+func (o Options) UsesGrants() bool { return len(o.HostMounts)+len(o.Devices) > 0 }
+
+// WritesHostMounts reports whether the options have a writable host mount.
+func (o Options) WritesHostMounts() bool {
+	return slices.ContainsFunc(o.HostMounts, func(m HostMount) bool { return !m.ReadOnly })
+}
+
 // GrantProblem says why the options cannot use the named grant of a resource as they do, or
 // returns "".
 func (o Options) GrantProblem(name string, r HostResource) string {

@@ -32,7 +32,7 @@ type Instance struct {
 	Changed     time.Time         `json:"changed" doc:"when it entered its state"`
 	Reason      string            `json:"reason" doc:"human-readable reason for its state"`
 	Summary     string            `json:"summary,omitempty" doc:"what viewers see of the reason; it never quotes a program"`
-	Cause       cluster.Cause     `json:"cause,omitempty" doc:"pull, login or start if its start has failed or is being retried; unreachable if it is active and does not answer on the network; engine if it is missing because the engine of its node does not answer"`
+	Cause       cluster.Cause     `json:"cause,omitempty" doc:"pull, login or start if its start has failed or is being retried; grant if its start waits for a granted directory or device; unreachable if it is active and does not answer on the network; engine if it is missing because the engine of its node does not answer"`
 	Explanation string            `json:"explanation" doc:"why it was placed on its node"`
 	Refusals    []cluster.Refusal `json:"refusals" nullable:"false" doc:"the last five nodes that failed to start it since the last start request, with their errors"`
 	ExitCode    *int              `json:"exit_code,omitempty" doc:"exit code, if it exited on its own"`
@@ -58,6 +58,9 @@ type Instance struct {
 	Run      uint64               `json:"run,omitempty" doc:"number of that job's run"`
 
 	SecurityGroups []string `json:"security_groups,omitempty" doc:"names of the security groups that it is a member of"`
+
+	HostMounts []cluster.HostMount `json:"host_mounts,omitempty" doc:"the granted directories that it uses"`
+	Devices    []cluster.Device    `json:"devices,omitempty" doc:"the granted devices that it uses"`
 
 	Restore string `json:"restore,omitempty" doc:"id of the restore that it waits for before it starts"`
 	Move    string `json:"move,omitempty" doc:"id of the unfinished move that takes it to another node"`

@@ -42,6 +42,9 @@ type Service struct {
 
 	Routes []cluster.Route `json:"routes,omitempty" doc:"hosts and paths at which the ingress serves it"`
 
+	HostMounts []cluster.HostMount `json:"host_mounts,omitempty" doc:"the granted directories of its current revision"`
+	Devices    []cluster.Device    `json:"devices,omitempty" doc:"the granted devices of its current revision"`
+
 	Attention *cluster.Concern `json:"attention,omitempty" doc:"why it needs attention; absent if it does not"`
 }
 
@@ -120,7 +123,7 @@ type PutService struct {
 	Count    *int                 `json:"count,omitempty" doc:"number of instances; if absent, it keeps its count, or starts with 1"`
 	Labels   map[string]string    `json:"labels,omitempty" maxProperties:"64"`
 	Update   cluster.UpdatePolicy `json:"update,omitzero" required:"false"`
-	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without requirements.together or volumes, other than ephemeral read-only copies of images; by default, those with all their data in Ceph restart on another node"`
+	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without requirements.together, grants or volumes, other than ephemeral read-only copies of images; by default, those with all their data in Ceph restart on another node"`
 	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk, and to swap, drop or cover a mount that has data"`
 	TakeOver bool                 `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload, and to get the volumes that another project's service has left"`
 

@@ -135,6 +135,9 @@ var migrations = []store.Migration{
 	// It adds file systems in Ceph, and conversions. An older controller would take a conversion
 	// for a move between nodes.
 	{Number: 22, Name: "conversions", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the table of grants, and their uses. An older controller would start containers
+	// without their host mounts.
+	{Number: 23, Name: "hardware", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.
