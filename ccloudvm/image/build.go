@@ -2,6 +2,7 @@ package image
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // buildLimit ends a build that hangs. It takes one to two minutes where packages come fast, and
@@ -27,7 +30,8 @@ const removeLimit = 5 * time.Minute
 // Build returns the image of a recipe, made on this machine from Debian packages when the store
 // does not have it. It needs mmdebstrap, qemu-img and mke2fs; an ordinary user also needs user
 // namespaces (package uidmap). No loop device, no mount and no root is needed. Packages come from
-// this machine's own apt sources for the suite, by its proxy.
+// this machine's own apt sources for the suite, by its proxy. Another architecture than this
+// machine's needs qemu-user-static.
 func (s *Store) Build(ctx context.Context, r Recipe, report Report) (Image, error) {
 	if err := r.check(); err != nil {
 		return Image{}, err
@@ -37,7 +41,8 @@ func (s *Store) Build(ctx context.Context, r Recipe, report Report) (Image, erro
 	if err != nil {
 		return Image{}, err
 	}
-	img := Image{Name: "debian-" + r.Suite, Digest: digest, Format: "qcow2", Append: appendFor("/dev/vda"), Origin: Built, Packages: r.Packages}
+	img := Image{Name: r.name(), Digest: digest, Format: "qcow2", Append: r.appendFor("/dev/vda"), Origin: Built, Packages: r.Packages}
+	img.Arch = storedArch(arch.Of(r.Arch))
 	if r.Boots {
 		img.Append = ""
 	}
@@ -91,7 +96,11 @@ func (s *Store) build(ctx context.Context, img Image, by recipe, report Report) 
 	if err != nil {
 		return Image{}, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, buildLimit, fmt.Errorf("building the image took more than %v", buildLimit))
+	target, limit := arch.Of(cmp.Or(img.Arch, arch.AMD64)), buildLimit
+	if !target.Native() {
+		limit *= 3
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("building the image took more than %v", limit))
 	defer cancel()
 	work := s.path("partial", "build-"+filepath.Base(s.builtDir(img.Digest)))
 	if err := anew(work, 0o700); err != nil {
@@ -102,7 +111,7 @@ func (s *Store) build(ctx context.Context, img Image, by recipe, report Report) 
 	if err != nil {
 		return Image{}, err
 	}
-	if err := mmdebstrap(ctx, mode, args, work, report); err != nil {
+	if err := mmdebstrap(ctx, mode, target, args, work, report); err != nil {
 		return Image{}, err
 	}
 	b, err := json.MarshalIndent(img, "", "  ")
@@ -181,7 +190,7 @@ func buildArgs(r Recipe, mode, out string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := append(commonArgs(mode), "--variant=minbase", "--include="+strings.Join(append(r.base(), r.Packages...), ","),
+	args := append(commonArgs(mode, arch.Of(r.Arch)), "--variant=minbase", "--include="+strings.Join(append(r.base(), r.Packages...), ","),
 		"--dpkgopt=force-unsafe-io", `--aptopt=APT::Install-Recommends "false"`)
 	for _, o := range excluded() {
 		args = append(args, "--dpkgopt="+o)
@@ -199,9 +208,10 @@ func buildArgs(r Recipe, mode, out string) ([]string, error) {
 }
 
 // commonArgs are those of every build; the scripts clean up themselves, before they write the disk.
-func commonArgs(mode string) []string {
+func commonArgs(mode string, a arch.Arch) []string {
 	return []string{
-		"--mode=" + mode, "--format=null", "--skip=cleanup/apt", "--architectures=amd64",
+		"--mode=" + mode, "--format=null", "--skip=cleanup/apt", "--architectures=" + a.Name,
+		"--skip=check/qemu", // it needs arch-test, which only Debian has; see emulatorRule
 		`--aptopt=Acquire::Languages "none"`, `--aptopt=Acquire::Retries "3"`,
 	}
 }
@@ -220,7 +230,11 @@ func quoted(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\
 
 // mmdebstrap runs the program so that ending it ends everything it started. It cannot be left to
 // clean up: it misses a signal that arrives while it forks, and waits for its running programs.
-func mmdebstrap(ctx context.Context, mode string, args []string, work string, report Report) error {
+func mmdebstrap(ctx context.Context, mode string, target arch.Arch, args []string, work string, report Report) error {
+	rule, err := emulatorRule(ctx, target, mode)
+	if err != nil {
+		return err
+	}
 	// A place that is on disk, and that the mapped users of a namespace may enter.
 	place := filepath.Join("/var/tmp", fmt.Sprintf("ccloudvm-%d-%s", os.Geteuid(), filepath.Base(work)))
 	if err := errors.Join(removeBuild(mode, place), os.Mkdir(place, 0o755)); err != nil {
@@ -235,7 +249,8 @@ func mmdebstrap(ctx context.Context, mode string, args []string, work string, re
 	cmd := exec.CommandContext(ctx, "mmdebstrap", args...)
 	cmd.Dir = work
 	cmd.Env = append(os.Environ(), "TMPDIR="+place, "LC_ALL=C.UTF-8", "DEBIAN_FRONTEND=noninteractive",
-		"INITRD=No", // the scripts make their own
+		"INITRD=No",                    // the scripts make their own
+		"QEMU_CPU="+target.EmulatedCPU, // for qemu-user
 		"PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
 	cmd.Env = append(cmd.Env, aptProxy(ctx)...)
 	// Its mounts and programs are in namespaces that end with its process group, so only files are
@@ -244,13 +259,16 @@ func mmdebstrap(ctx context.Context, mode string, args []string, work string, re
 	if mode == "root" {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	}
+	if rule != "" {
+		emulate(cmd, rule)
+	}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = 30 * time.Second
 	output, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w
 	said := make(chan []string, 1)
 	go func() { said <- follow(output, report) }()
-	err := cmd.Run()
+	err = cmd.Run()
 	w.Close()
 	lines := <-said
 	switch {

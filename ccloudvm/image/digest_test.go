@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // TestDigestsAreThoseOfUsersImages: with another digest, every user's machine makes its images
@@ -23,7 +25,7 @@ func TestDigestsAreThoseOfUsersImages(t *testing.T) {
 			t.Errorf("%+v: %s, want %s", test.recipe, got, test.want)
 		}
 	}
-	if got, err := tinyDigest(); got != "recipe:aca4651abd822f4f617904a141527f87" {
+	if got, err := tinyDigest(arch.Of(arch.AMD64)); got != "recipe:aca4651abd822f4f617904a141527f87" {
 		t.Errorf("tiny: %s, %v", got, err)
 	}
 }
@@ -34,7 +36,7 @@ func TestTemplatesChangeDigests(t *testing.T) {
 	t.Setenv("CIAO_TEMPLATES", folder)
 	recipe := Recipe{Suite: "bookworm"}
 	debian := recipe.Digest()
-	tiny, err := tinyDigest()
+	tiny, err := tinyDigest(arch.Of(arch.AMD64))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +52,7 @@ func TestTemplatesChangeDigests(t *testing.T) {
 	if got, err := recipe.digest(); err != nil || got == debian {
 		t.Errorf("debian: %s, %v", got, err)
 	}
-	if got, err := tinyDigest(); err != nil || got == tiny {
+	if got, err := tinyDigest(arch.Of(arch.AMD64)); err != nil || got == tiny {
 		t.Errorf("tiny: %s, %v", got, err)
 	}
 	args, err := buildArgs(recipe, "root", t.TempDir())

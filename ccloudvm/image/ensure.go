@@ -20,6 +20,9 @@ type Request struct {
 	Packages []string
 
 	Policy Policy
+
+	// Arch selects among the images of the catalogue, as in [Recipe.Arch].
+	Arch string
 }
 
 // Policy says where an image of the catalogue may come from.
@@ -41,11 +44,11 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 	if r.Source.URL != "" {
 		return s.Fetch(ctx, r.Source, report)
 	}
-	e, err := Find(r.Name)
+	e, err := r.entry()
 	if err != nil {
 		return Image{}, err
 	}
-	recipe := Recipe{Suite: e.Suite, Packages: r.Packages}
+	recipe := Recipe{Suite: e.Suite, Packages: r.Packages, Arch: r.Arch}
 	switch {
 	case r.Policy == BuildOnly && e.Suite == "":
 		return Image{}, fmt.Errorf("image %s cannot be built on this machine", e.Name)
@@ -95,7 +98,7 @@ func (s *Store) earlier(r Recipe) (newest Image, found bool) {
 	for _, entry := range entries {
 		img, ok := readBuilt(s.path("built", entry.Name()))
 		info, err := entry.Info()
-		if ok && err == nil && info.ModTime().After(made) && img.Name == "debian-"+r.Suite && img.Append != "" && slices.Equal(img.Packages, r.normal().Packages) {
+		if ok && err == nil && info.ModTime().After(made) && img.Name == r.name() && img.Append != "" && slices.Equal(img.Packages, r.normal().Packages) {
 			newest, found, made = img, true, info.ModTime()
 		}
 	}
@@ -107,11 +110,11 @@ func (s *Store) earlier(r Recipe) (newest Image, found bool) {
 func (s *Store) Held(r Request) (Image, bool) {
 	source := r.Source
 	if source.URL == "" {
-		e, err := Find(r.Name)
+		e, err := r.entry()
 		if err != nil {
 			return Image{}, false
 		}
-		recipe := Recipe{Suite: e.Suite, Packages: r.Packages}
+		recipe := Recipe{Suite: e.Suite, Packages: r.Packages, Arch: r.Arch}
 		if img, ok := s.built(recipe.Digest()); ok && r.Policy != DownloadOnly {
 			return img, true
 		}

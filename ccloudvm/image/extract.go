@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // formatFiles is the format of the result of an [Extraction]. Its Disk is a directory.
@@ -37,7 +39,7 @@ func (s *Store) Extract(ctx context.Context, e Extraction, report Report) (dir s
 	if err != nil {
 		return "", err
 	}
-	img, err := s.make(ctx, Image{Name: e.Name, Digest: digest, Format: formatFiles, Origin: Built}, report, e.args)
+	img, err := s.make(ctx, Image{Name: e.Name, Digest: digest, Format: formatFiles, Origin: Built, Arch: storedArch(arch.Host())}, report, e.args)
 	return img.Disk, err
 }
 
@@ -54,7 +56,7 @@ func (s *Store) Extracted(e Extraction) (dir string, found bool) {
 // digest covers everything that decides the results, except the versions of the packages.
 func (e Extraction) digest() (string, error) {
 	sum := sha256.New()
-	fmt.Fprintln(sum, e.Name, e.Suite, e.Packages)
+	fmt.Fprintln(sum, e.Name+storedArch(arch.Host()), e.Suite, e.Packages)
 	err := fs.WalkDir(e.Files, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -74,7 +76,7 @@ func (e Extraction) args(mode, work string) ([]string, error) {
 	if err := os.Mkdir(out, 0o755); err != nil {
 		return nil, err
 	}
-	return slices.Concat(commonArgs(mode), []string{
+	return slices.Concat(commonArgs(mode, arch.Host()), []string{
 		"--variant=extract",
 		"--include=busybox-static," + strings.Join(e.Packages, ","),
 		"--extract-hook=sync-in " + quoted(own) + " /",

@@ -13,6 +13,9 @@ type Image struct {
 	Disk   string `json:"disk"`   // path of the disk
 	Format string `json:"format"` // "qcow2" or "raw"; "files" for an [Extraction]
 
+	// Arch is the architecture that it was built for. It is empty for amd64, and for downloads.
+	Arch string `json:"arch,omitempty"`
+
 	// Kernel, Initrd and Append boot the image directly; they are empty for an image that has a
 	// boot loader.
 	Kernel string `json:"kernel,omitempty"`

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -19,6 +21,8 @@ type Recipe struct {
 	// Boots gives the disk a boot loader for BIOS and for UEFI, and a root file system that grows
 	// with the disk, for whoever does not give the kernel from outside.
 	Boots bool `json:"boots,omitempty"`
+	// Arch is "amd64" or "arm64"; "" means this machine's. arm64 has no BIOS.
+	Arch string `json:"arch,omitempty"`
 }
 
 // recipeVersion changes whenever the same recipe gives another image although its scripts are the
@@ -27,10 +31,10 @@ const recipeVersion = 1
 
 // base are the packages of every built image: a system that cloud-init can set up and that SSH can
 // enter.
-func base() []string {
+func base(a arch.Arch) []string {
 	return []string{
 		"systemd-sysv", "systemd-resolved", "dbus", "udev", "kmod", "libpam-systemd",
-		"linux-image-amd64", // the generic kernel: has 9p and virtiofs
+		a.Kernel, // the generic kernel: has 9p and virtiofs
 		"cloud-init", "openssh-server", "sudo", "ca-certificates", "e2fsprogs", "iproute2", "netbase",
 		"klibc-utils", "lz4", "cpio", "xz-utils", // for the initramfs
 		"bash-completion", "curl", "less", "procps",
@@ -51,13 +55,20 @@ func (r Recipe) check() error {
 	if !suiteName.MatchString(r.Suite) {
 		return fmt.Errorf("%q is not the name of a Debian suite", r.Suite)
 	}
-	var errs []error
+	_, err := arch.Parse(r.Arch)
+	errs := []error{err}
 	for i, p := range r.Packages {
 		if !packageName.MatchString(p) {
 			errs = append(errs, fmt.Errorf("packages[%d]: %q is not the name of a Debian package", i, p))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// name is the name of the image. It includes any architecture but amd64, so that [Store.earlier]
+// cannot confuse them, not even in releases that know only amd64.
+func (r Recipe) name() string {
+	return strings.TrimSuffix("debian-"+r.Suite+"-"+storedArch(arch.Of(r.Arch)), "-")
 }
 
 // normal returns the recipe with its packages sorted, each once.
@@ -79,6 +90,8 @@ func (r Recipe) digest() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	stored := r.normal()
+	stored.Arch = storedArch(arch.Of(r.Arch))
 	b, err := json.Marshal(struct {
 		Version  int
 		Recipe   Recipe
@@ -86,7 +99,7 @@ func (r Recipe) digest() (string, error) {
 		Excluded []string
 		Scripts  []string
 		Append   string
-	}{recipeVersion, r.normal(), r.base(), excluded(), scripts, appendFor("/dev/vda")})
+	}{recipeVersion, stored, r.base(), excluded(), scripts, r.appendFor("/dev/vda")})
 	if err != nil {
 		return "", err
 	}
@@ -97,21 +110,22 @@ func (r Recipe) digest() (string, error) {
 // appendFor is the kernel command line of a built image with its root on a device. noinit_itable:
 // the disk is new and sparse, so there is nothing in its inode tables to be cleared in the
 // background.
-func appendFor(root string) string {
-	return "root=" + root + " rw rootfstype=ext4 rootflags=noinit_itable console=ttyS0 quiet nowatchdog mitigations=off net.ifnames=0 " +
+func (r Recipe) appendFor(root string) string {
+	return "root=" + root + " rw rootfstype=ext4 rootflags=noinit_itable console=" + arch.Of(r.Arch).Console + " quiet nowatchdog mitigations=off net.ifnames=0 " +
 		"ds=nocloud systemd.show_status=false fsck.mode=skip"
 }
 
-// bootPackages are what a disk that boots by itself is made by; they stay in it.
-func bootPackages() []string {
-	return []string{"mtools", "syslinux", "syslinux-common", "systemd-boot-efi", "fdisk", "cloud-guest-utils"}
+// bootPackages make the boot partition of a disk.
+func bootPackages(a arch.Arch) []string {
+	return slices.Concat([]string{"mtools"}, a.BIOSPackages, []string{"systemd-boot-efi"})
 }
 
 func (r Recipe) base() []string {
+	a := arch.Of(r.Arch)
 	if r.Boots {
-		return append(base(), bootPackages()...)
+		return slices.Concat(base(a), bootPackages(a), []string{"fdisk", "cloud-guest-utils"})
 	}
-	return append(base(), developerTools()...)
+	return append(base(a), developerTools()...)
 }
 
 // scripts are those of mmdebstrap's hooks that make the disk, in their order. The first runs before
@@ -127,8 +141,9 @@ func (r Recipe) scripts() ([]string, error) {
 	}
 	data := struct {
 		Recipe
+		Arch           arch.Arch
 		Append, Stages string
-	}{r, appendFor(root), stages}
+	}{r, arch.Of(r.Arch), r.appendFor(root), stages}
 	scripts := make([]string, len(names))
 	for i, name := range names {
 		if scripts[i], err = templates.Render("images/debian/"+name, data); err != nil {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/busybox"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -18,13 +19,12 @@ import (
 const tinySuite = "bookworm"
 
 // tinyPackages are what the tiny image is made of, and made by.
-func tinyPackages() []string {
-	return []string{
+func tinyPackages(a arch.Arch) []string {
+	return append([]string{
 		// lua reads the seed's YAML
-		"linux-image-cloud-amd64", "busybox-static", "dropbear-bin", "lua5.4", "lua-yaml",
+		a.CloudKernel, "busybox-static", "dropbear-bin", "lua5.4", "lua-yaml",
 		"e2fsprogs", "fdisk", "util-linux", // to grow the root file system
-		"mtools", "syslinux", "syslinux-common", "systemd-boot-efi",
-	}
+	}, bootPackages(a)...)
 }
 
 // Tiny returns the image "tiny", made on this machine from Debian packages when the store does not
@@ -33,22 +33,34 @@ func tinyPackages() []string {
 // keys that are nobody's in particular are those of the user ciao and of root. It is made by what
 // [Store.Build] needs, in seconds.
 func (s *Store) Tiny(ctx context.Context, report Report) (Image, error) {
-	digest, err := tinyDigest()
+	return s.TinyFor(ctx, "", report)
+}
+
+// TinyFor is [Store.Tiny] for an architecture, as in [Recipe.Arch].
+func (s *Store) TinyFor(ctx context.Context, architecture string, report Report) (Image, error) {
+	a, err := arch.Parse(architecture)
 	if err != nil {
 		return Image{}, err
 	}
-	img := Image{Name: "tiny", Digest: digest, Format: "qcow2", Origin: Built}
-	return s.make(ctx, img, report, tinyArgs)
+	digest, err := tinyDigest(a)
+	if err != nil {
+		return Image{}, err
+	}
+	img := Image{Name: "tiny", Digest: digest, Format: "qcow2", Origin: Built, Arch: storedArch(a)}
+	return s.make(ctx, img, report, func(mode, work string) ([]string, error) { return tinyArgs(a, mode, work) })
 }
 
 // tinyFile is one of the tiny image's own programs, or make, the script that makes its disk.
 type tinyFile struct{ path, text string }
 
 // tinyFiles reads them. In the image a shell script's name has no ending.
-func tinyFiles() ([]tinyFile, error) {
+func tinyFiles(a arch.Arch) ([]tinyFile, error) {
 	var files []tinyFile
 	for _, name := range templates.Names("images/tiny") {
 		text, err := templates.Read(name)
+		if file := path.Base(name); file == "make.sh" || file == "inittab" {
+			text, err = templates.Render(name, struct{ Arch arch.Arch }{a})
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -58,21 +70,21 @@ func tinyFiles() ([]tinyFile, error) {
 }
 
 // tinyDigest names everything that decides what the image is, but for the versions of the packages.
-func tinyDigest() (string, error) {
-	files, err := tinyFiles()
+func tinyDigest(a arch.Arch) (string, error) {
+	files, err := tinyFiles(a)
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.New()
-	fmt.Fprintln(sum, tinySuite, tinyPackages(), busybox.Wget)
+	fmt.Fprintln(sum, tinySuite, tinyPackages(a), busybox.Wget)
 	for _, file := range files {
 		fmt.Fprintln(sum, file.path, len(file.text), file.text)
 	}
 	return "recipe:" + hex.EncodeToString(sum.Sum(nil)[:16]), nil
 }
 
-func tinyArgs(mode, work string) ([]string, error) {
-	files, err := tinyFiles()
+func tinyArgs(a arch.Arch, mode, work string) ([]string, error) {
+	files, err := tinyFiles(a)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +100,7 @@ func tinyArgs(mode, work string) ([]string, error) {
 			script = file.text
 		}
 	}
-	args := append(commonArgs(mode), "--variant=extract", "--include="+strings.Join(tinyPackages(), ","), "--dpkgopt=path-exclude=/usr/share/doc/*",
+	args := append(commonArgs(mode, a), "--variant=extract", "--include="+strings.Join(tinyPackages(a), ","), "--dpkgopt=path-exclude=/usr/share/doc/*",
 		"--extract-hook=sync-in "+quoted(own)+" /", "--extract-hook="+script, handOut(mode, "--extract-hook=", "disk", filepath.Join(work, "disk.qcow2")),
 		tinySuite, "-")
 	return slices.Concat(args, hostSources(tinySuite)), nil

@@ -1,6 +1,10 @@
 package qemu
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/ciaocloud/ciao/internal/arch"
+)
 
 // Kind names an accelerator.
 type Kind string
@@ -14,6 +18,9 @@ const (
 // Accelerator is how a machine's CPU is run. The zero value means TCG.
 type Accelerator struct {
 	Kind Kind `json:"kind"`
+
+	// Arch is the guest's architecture, "amd64" or "arm64"; "" means the host's.
+	Arch string `json:"arch,omitempty"`
 
 	// CPU is the CPU model; "" means the best one of the kind.
 	CPU string `json:"cpu,omitempty"`
@@ -62,11 +69,9 @@ func (a Accelerator) options(vcpus, memoryMiB int) (accel, cpu string) {
 		}
 		// tb-size: MiB for translated code; when they are full, all of it is thrown away and
 		// translated again, which with 256 happened every few seconds while a Docker Engine worked
-		// in the guest. la57=off: a guest with 5-level page tables walks one level more on each
-		// emulated miss. fsrm=off goes with erms=off: newer QEMUs offer it, no real processor has
-		// it alone, and Linux 6.1 then hangs before its first word.
+		// in the guest.
 		accel = fmt.Sprintf("tcg,thread=%s,tb-size=%d", threads, a.OverheadMiB(memoryMiB))
-		cpu = "max,la57=off,erms=off,fsrm=off,smap=off,pku=off,mpx=off"
+		cpu = arch.Of(a.Arch).EmulatedCPU
 	}
 	if a.CPU != "" {
 		cpu = a.CPU
@@ -81,12 +86,8 @@ func (a Accelerator) kernelArguments() string {
 		return ""
 	}
 	// Translated code belongs to a virtual address: with random ones every start of a program is
-	// translated anew. The kernel's check whether timer interrupts arrive fails where the host has
-	// little time for the emulation, and ends the boot.
-	//
-	// All emulated processors read one counter. A kernel that does not trust it asks an emulated
-	// device for each look at the clock. The rest leaves out clearing memory twice, self-tests of
-	// ciphers and a search of all symbols, and shortens the wait behind each module.
-	return "norandmaps no_timer_check tsc=reliable init_on_alloc=0 cryptomgr.notests " +
+	// translated anew. The rest leaves out clearing memory twice, self-tests of ciphers and a
+	// search of all symbols, and shortens the wait behind each module.
+	return "norandmaps " + arch.Of(a.Arch).EmulatedKernel + " init_on_alloc=0 cryptomgr.notests " +
 		"initcall_blacklist=ftrace_check_for_weak_functions rcupdate.rcu_expedited=1"
 }

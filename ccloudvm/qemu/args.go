@@ -1,6 +1,7 @@
 package qemu
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -10,7 +11,7 @@ import (
 	"strings"
 )
 
-// Args returns the arguments for qemu-system-x86_64, without the program's name. The error, if any,
+// Args returns the arguments for QEMU, without the program's name. The error, if any,
 // names every field that cannot work.
 func (m Machine) Args() ([]string, error) {
 	if err := m.check(); err != nil {
@@ -43,7 +44,7 @@ func (m Machine) Args() ([]string, error) {
 		a.share(i, s)
 	}
 	a.exports(m)
-	a.console(m.Console)
+	a.console(m.Console, m.arch().PC)
 	a.channels(m.Channels)
 	a.monitors(m)
 	return a.list, nil
@@ -94,11 +95,7 @@ func (a *args) add(words ...string) { a.list = append(a.list, words...) }
 
 func (a *args) base(m Machine) {
 	accel, cpu := m.Accelerator.options(m.VCPUs, m.MemoryMiB)
-	kind := m.Type
-	if kind == "" {
-		kind = DefaultType
-	}
-	machine := kind + ",usb=off,vmport=off"
+	machine := cmp.Or(m.Type, m.arch().Machine) + "," + m.arch().MachineOptions
 	if m.Boot.UEFI != nil {
 		machine += ",pflash0=" + codeNode + ",pflash1=" + VariablesNode
 	}
@@ -150,7 +147,7 @@ func (a *args) base(m Machine) {
 const vga = "VGA,addr=0x1e"
 
 func (a *args) boot(m Machine) {
-	if m.Boot.Kernel == "" && !m.NoVGA {
+	if m.Boot.Kernel == "" && !m.NoVGA && m.arch().PC {
 		a.add("-device", vga)
 	}
 	switch b := m.Boot; {
@@ -351,7 +348,7 @@ func (a *args) fsdev(id string, s Share) {
 	a.add("-fsdev", fsdev)
 }
 
-func (a *args) console(c Console) {
+func (a *args) console(c Console, pc bool) {
 	switch {
 	case c.Socket != "" || c.FD != 0:
 		socket := "socket,id=serial0," + listener(c.Socket, c.FD) + ",server=on,wait=off"
@@ -366,8 +363,12 @@ func (a *args) console(c Console) {
 	}
 	a.add("-serial", "chardev:serial0")
 	if c.Debug.IsValid() {
-		a.add("-chardev", fmt.Sprintf("socket,id=serial1,host=%s,port=%d,server=on,wait=off", c.Debug.Addr(), c.Debug.Port()),
-			"-serial", "chardev:serial1")
+		a.add("-chardev", fmt.Sprintf("socket,id=serial1,host=%s,port=%d,server=on,wait=off", c.Debug.Addr(), c.Debug.Port()))
+		if pc {
+			a.add("-serial", "chardev:serial1")
+		} else { // the board has only one port
+			a.add("-device", "pci-serial,chardev=serial1,addr=0x1c")
+		}
 	}
 }
 

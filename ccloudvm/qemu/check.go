@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -57,6 +58,11 @@ type reporter func(field, format string, a ...any)
 
 func (m Machine) checkBoot(bad reporter) {
 	b := m.Boot
+	if a, err := arch.Parse(m.Accelerator.Arch); err != nil {
+		bad("accelerator", "has an %v", err)
+	} else if !a.PC && b == (Boot{}) {
+		bad("boot", "needs a kernel or UEFI, because %s has no BIOS", a.Name)
+	}
 	if b.Kernel == "" && (b.Initrd != "" || b.Append != "") {
 		bad("boot", "has an initrd or a command line but no kernel")
 	}

@@ -11,7 +11,7 @@ type Helper struct {
 	MonitorFD int   // a connected socket, for [Connect]
 }
 
-// Args returns the arguments for qemu-system-x86_64, without the program's name.
+// Args returns the arguments for the host's QEMU, without the program's name.
 func (h Helper) Args() []string {
 	accel := "tcg,tb-size=16"
 	if h.Accelerator == KVM {

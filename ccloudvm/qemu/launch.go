@@ -2,6 +2,7 @@ package qemu
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Files in a machine's state directory.
@@ -22,15 +25,27 @@ const (
 	commandFile = "qemu.command"
 )
 
-// Binary is the program that runs machines.
+// Binary is the program that runs amd64 machines. See [Find] for any architecture.
 const Binary = "qemu-system-x86_64"
+
+// Find returns the path of the QEMU for an architecture, as in [Accelerator.Arch].
+func Find(architecture string) (string, error) { return find("", arch.Of(architecture)) }
+
+func find(binary string, a arch.Arch) (string, error) {
+	binary = cmp.Or(binary, a.QEMU)
+	path, err := exec.LookPath(binary)
+	if err != nil {
+		return "", fmt.Errorf("%s is not installed (run `%s`): %w", binary, a.Setup(), err)
+	}
+	return path, nil
+}
 
 // Launch says how a machine is started.
 type Launch struct {
 	Machine Machine
 	// state directory, which must exist; holds pid, stderr, exit status and command line
 	Dir    string
-	Binary string // "" means [Binary], found on the PATH
+	Binary string // "" means the one that [Find] returns
 
 	// Files are handed to QEMU as descriptors 3, 4, ...; the starter keeps and closes its own
 	// copies.
@@ -102,13 +117,9 @@ func Start(ctx context.Context, l Launch) (Process, error) {
 }
 
 func (l Launch) command(args []string) (*exec.Cmd, *os.File, error) {
-	binary := l.Binary
-	if binary == "" {
-		binary = Binary
-	}
-	path, err := exec.LookPath(binary)
+	path, err := find(l.Binary, l.Machine.arch())
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s is not installed (run `ccloudvm setup`): %w", binary, err)
+		return nil, nil, err
 	}
 	os.Remove(filepath.Join(l.Dir, exitFile))
 	line := path + " " + strings.Join(args, " ") + "\n"
@@ -175,7 +186,10 @@ func Stderr(dir string) string {
 	for line := range bytes.Lines(b) {
 		text := strings.TrimSpace(string(line))
 		if text != "" && !strings.Contains(text, ": warning: ") {
-			lines = append(lines, strings.TrimPrefix(text, Binary+": "))
+			for _, a := range arch.All() {
+				text = strings.TrimPrefix(text, a.QEMU+": ")
+			}
+			lines = append(lines, text)
 		}
 	}
 	return strings.Join(lines, "; ")

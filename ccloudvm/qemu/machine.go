@@ -3,6 +3,8 @@ package qemu
 import (
 	"net/netip"
 	"strconv"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Machine describes one virtual machine. The zero value of an optional field leaves the thing out.
@@ -10,10 +12,10 @@ type Machine struct {
 	Name string // shown in process lists; required
 	UUID string // SMBIOS system UUID, optional
 
-	// Type is the machine type; "" means [DefaultType].
+	// Type is the machine type; "" means [DefaultType] on amd64, and virt on arm64.
 	Type string
 
-	// Accelerator comes from [Prober.Choose].
+	// Accelerator comes from [Prober.Choose]. It also decides the architecture.
 	Accelerator Accelerator
 
 	VCPUs     int // at least 1
@@ -97,14 +99,16 @@ type Machine struct {
 	FormerNetwork bool
 }
 
+func (m Machine) arch() arch.Arch { return arch.Of(m.Accelerator.Arch) }
+
 // FD is the path that stands for a descriptor of [Machine.FDs].
 func FD(n int) string { return "/dev/fdset/" + strconv.Itoa(n) }
 
-// DefaultType is the machine type used when none is named.
+// DefaultType is the machine type used on amd64 when none is named.
 const DefaultType = "q35"
 
 // Boot says how the guest starts. The zero value boots the first disk through the default (legacy
-// BIOS) firmware.
+// BIOS) firmware, which arm64 does not have.
 type Boot struct {
 	// Kernel, Initrd and Append start a Linux kernel directly, which saves firmware and boot
 	// loader.

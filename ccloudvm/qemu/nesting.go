@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Nesting says why guests cannot use KVM themselves. It is zero if no obstacle is known.
@@ -18,6 +20,9 @@ type Nesting struct {
 
 // Nesting examines nested virtualisation under an accelerator.
 func (p Prober) Nesting(ctx context.Context, kind Kind) Nesting {
+	if a := arch.Of(p.Arch); !a.PC {
+		return Nesting{Problem: a.Name + " guests have no nested KVM"}
+	}
 	if kind == KVM {
 		return kvmNesting(os.DirFS("/sys/module"))
 	}
@@ -68,7 +73,6 @@ func racyVersion(banner string) string {
 // WithoutNesting returns an emulator whose processor lacks virtualisation.
 func (a Accelerator) WithoutNesting() Accelerator {
 	_, cpu := a.options(0, 0)
-	// xlevel keeps the processor's name, by which a guest sees that it is emulated.
-	a.CPU = cpu + ",svm=off,xlevel=0x80000008"
+	a.CPU = cpu + arch.Of(a.Arch).NoNesting
 	return a
 }

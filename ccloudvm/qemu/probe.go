@@ -17,13 +17,15 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
 // Prober chooses the accelerator by running a trial guest.
 type Prober struct {
 	CacheDir string // where the result is cached; "" disables the cache
-	Binary   string // "" means [Binary]
+	Binary   string // "" means the one that [Find] returns
+	Arch     string // of the guests, as in [Accelerator.Arch]
 	Device   string // "" means /dev/kvm
 
 	// As is a prefix for QEMU's command line, such as setpriv(1) with its options. The trial must
@@ -50,6 +52,12 @@ var ErrNoKVM = errors.New("KVM does not work here")
 // guest runs on it and TCG otherwise. The result is cached until the host reboots or QEMU or the
 // KVM modules change. A time-out is retried and never cached: see [Accelerator.Provisional].
 func (p Prober) Choose(ctx context.Context, want string) (Accelerator, error) {
+	a, err := p.choose(ctx, want)
+	a.Arch = p.Arch
+	return a, err
+}
+
+func (p Prober) choose(ctx context.Context, want string) (Accelerator, error) {
 	switch want {
 	case "tcg":
 		return Accelerator{Kind: TCG, OneThread: p.racyEmulator(ctx) != "", Reason: "Emulation (TCG) was requested."}, nil
@@ -76,12 +84,15 @@ func (p Prober) Choose(ctx context.Context, want string) (Accelerator, error) {
 
 // kvm finds out whether KVM can be used.
 func (p Prober) kvm(ctx context.Context) (trialResult, error) {
+	if guest := arch.Of(p.Arch); !guest.Native() {
+		return trialResult{Failure: fmt.Sprintf("an %s host can only emulate an %s guest", arch.Host().Name, guest.Name)}, nil
+	}
 	device := cmp.Or(p.Device, "/dev/kvm")
 	// Not cached: users fix permissions without rebooting.
 	f, err := os.OpenFile(device, os.O_RDWR, 0)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return trialResult{Failure: device + " is missing (enable virtualisation in the firmware setup, and load the module kvm_intel or kvm_amd)"}, nil
+		return trialResult{Failure: device + " is missing (" + arch.Host().EnableKVM + ")"}, nil
 	case errors.Is(err, fs.ErrPermission):
 		return trialResult{Failure: "you may not open " + device + " (run `sudo usermod -aG kvm $USER` and log in again)"}, nil
 	case err != nil:
@@ -121,17 +132,7 @@ func (p Prober) tries(ctx context.Context) (trialResult, error) {
 	return second, err
 }
 
-func (p Prober) binary() (string, error) {
-	name := p.Binary
-	if name == "" {
-		name = Binary
-	}
-	path, err := exec.LookPath(name)
-	if err != nil {
-		return "", fmt.Errorf("%s is not installed (run `ccloudvm setup`): %w", name, err)
-	}
-	return path, nil
-}
+func (p Prober) binary() (string, error) { return find(p.Binary, arch.Of(p.Arch)) }
 
 // key is a digest of what the result depends on: the boot, QEMU and its user, the device's
 // permissions and the KVM modules.
@@ -150,7 +151,7 @@ func (p Prober) key(device *os.File) (string, error) {
 	}
 	modules, _ := filepath.Glob("/sys/module/kvm*")
 	h := sha256.New()
-	fmt.Fprintln(h, pidfd.BootID(), path, info.Size(), info.ModTime().UnixNano(), p.As, opened.Mode(), owners(opened), modules, trialGuest())
+	fmt.Fprintln(h, pidfd.BootID(), path, info.Size(), info.ModTime().UnixNano(), p.As, opened.Mode(), owners(opened), modules, trialFor(p.Arch).kernel)
 	return hex.EncodeToString(h.Sum(nil)[:8]), nil
 }
 
@@ -209,17 +210,19 @@ func (p Prober) trial(ctx context.Context, a Accelerator, limit time.Duration) (
 	}
 	defer kernel.Close()
 	err = os.Remove(kernel.Name()) // now, so that a killed trial leaves no file
-	_, failed := kernel.Write(trialGuest())
+	guest := trialFor(p.Arch)
+	_, failed := kernel.Write(guest.kernel)
 	if err := errors.Join(err, failed, kernel.Chmod(0o644)); err != nil {
 		return result, err
 	}
+	a.Arch = p.Arch
 	// Passed by descriptor: the file is unlinked, and another user may not reach its directory.
 	machine := Machine{Name: "trial", Accelerator: a, VCPUs: 1, MemoryMiB: 64, Boot: Boot{Kernel: "/proc/self/fd/3"}}
 	args, err := machine.Args()
 	if err != nil {
 		return result, err
 	}
-	args = append(args, "-device", "isa-debug-exit,iobase=0xf4,iosize=0x04", "-no-reboot")
+	args = append(args, guest.args...)
 	run, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	line := append(append(slices.Clone(p.As), binary), args...)
@@ -237,19 +240,19 @@ func (p Prober) trial(ctx context.Context, a Accelerator, limit time.Duration) (
 		result.Failure, result.timedOut = fmt.Sprintf("a trial guest on KVM timed out after %v (the next start tries again)", limit), true
 		return result, nil
 	}
-	result.Failure, err = verdict(cmd, string(out), err)
+	result.Failure, err = guest.verdict(cmd, string(out), err)
 	return result, err
 }
 
-func verdict(cmd *exec.Cmd, out string, err error) (string, error) {
+func (g trialGuest) verdict(cmd *exec.Cmd, out string, err error) (string, error) {
 	var exit *exec.ExitError
 	switch {
+	case cmd.ProcessState.ExitCode() == g.exit:
+		return "", nil
 	case err == nil:
 		return "a trial guest on it exited prematurely", nil
 	case !errors.As(err, &exit):
 		return "", fmt.Errorf("running the trial guest: %w", err)
-	case cmd.ProcessState.ExitCode() == trialExit:
-		return "", nil
 	}
 	words := lastLine(out)
 	if words == "" {

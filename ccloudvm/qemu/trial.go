@@ -3,7 +3,38 @@ package qemu
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
+
+// trialGuest is a guest that shows whether an accelerator works.
+type trialGuest struct {
+	kernel []byte
+	args   []string // for QEMU
+	exit   int      // QEMU's exit status if the guest ran to its end
+}
+
+func trialFor(architecture string) trialGuest {
+	if arch.Of(architecture).PC {
+		return trialGuest{pcTrial(), []string{"-device", "isa-debug-exit,iobase=0xf4,iosize=0x04", "-no-reboot"}, trialExit}
+	}
+	return trialGuest{kernel: armTrial()}
+}
+
+// armTrial returns a raw kernel that powers the machine off; a guest that faults never does. It
+// needs no timed work, because KVM on arm64 cannot emulate instructions.
+func armTrial() []byte {
+	code := make([]byte, 4096) // QEMU looks for the headers of several formats first
+	for i, instruction := range []uint32{
+		0x52800100, // mov w0, #8
+		0x72b08000, // movk w0, #0x8400, lsl #16: PSCI's SYSTEM_OFF
+		0xd4000002, // hvc #0
+		0x14000000, // b .
+	} {
+		binary.LittleEndian.PutUint32(code[4*i:], instruction)
+	}
+	return code
+}
 
 // trialExit is QEMU's exit status when the trial guest has reached its end: isa-debug-exit turns
 // the value v that is written to it into the status 2v+1.
@@ -14,11 +45,11 @@ const trialExit = 0x2a<<1 | 1
 // instruction, on which a kernel takes minutes to unpack itself.
 const trialWork = 20_000_000
 
-// trialGuest returns a multiboot kernel (Multiboot Specification 0.6.96) that the firmware loads at
+// pcTrial returns a multiboot kernel (Multiboot Specification 0.6.96) that the firmware loads at
 // 1 MiB and that does what every real kernel does first: it builds page tables, enters 64-bit mode,
 // and works there. Then it writes to isa-debug-exit. An accelerator that only survives real-mode
 // code does not get to that end, one that is slower than emulation not in time.
-func trialGuest() []byte {
+func pcTrial() []byte {
 	const base = 0x100000 // where it is loaded
 	const header = 32
 

@@ -23,6 +23,7 @@ import (
 // Options change the machine that [Boot] makes.
 type Options struct {
 	Suite     string   // of Debian, default bookworm
+	Arch      string   // default this machine's
 	Packages  []string // in the image
 	MemoryMiB int      // default 1024
 	Change    func(*qemu.Machine)
@@ -61,7 +62,7 @@ func baseImage(t *testing.T, o Options) image.Image {
 	if err != nil {
 		t.Fatal(err)
 	}
-	img, err := store.Build(t.Context(), image.Recipe{Suite: cmp.Or(o.Suite, "bookworm"), Packages: o.Packages}, func(p image.Progress) { t.Logf("image: %s", p.Text) })
+	img, err := store.Build(t.Context(), image.Recipe{Suite: cmp.Or(o.Suite, "bookworm"), Packages: o.Packages, Arch: o.Arch}, func(p image.Progress) { t.Logf("image: %s", p.Text) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +81,7 @@ func (m *Machine) describe(t *testing.T, img image.Image, o Options) {
 		t.Fatal(err)
 	}
 	m.Access = access(t, iso)
-	accelerator, err := qemu.Prober{CacheDir: filepath.Join(os.TempDir(), "ccloudvm-vmtest")}.Choose(t.Context(), "auto")
+	accelerator, err := qemu.Prober{CacheDir: filepath.Join(os.TempDir(), "ccloudvm-vmtest"), Arch: o.Arch}.Choose(t.Context(), "auto")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func TestImportsGoDownOnly(t *testing.T) {
 			continue
 		}
 		for _, path := range fields[1:] {
-			if imported := local(path); !slices.Contains([]string{"", "internal/clip", "internal/diskspace", "internal/fair", "internal/wait", "internal/lazyregexp", "internal/redact", "internal/sorting"}, imported) && !rule.allows(imported) {
+			if imported := local(path); !slices.Contains([]string{"", "internal/arch", "internal/clip", "internal/diskspace", "internal/fair", "internal/wait", "internal/lazyregexp", "internal/redact", "internal/sorting"}, imported) && !rule.allows(imported) {
 				t.Errorf("%s imports %s, which its row (%s) in docs/develop/imports.md does not allow", importer, imported, rule.packages)
 			}
 		}

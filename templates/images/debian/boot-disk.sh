@@ -25,16 +25,22 @@ chroot "$1" sh -euc '
   mmd -i ccloudvm.fat ::/EFI ::/EFI/BOOT ::/loader ::/loader/entries
   mcopy -i ccloudvm.fat ccloudvm.kernel ::/vmlinuz
   mcopy -i ccloudvm.fat ccloudvm.initrd ::/initrd
+{{- if .Arch.PC}}
   mcopy -i ccloudvm.fat ccloudvm.cfg ::/syslinux.cfg
-  mcopy -i ccloudvm.fat usr/lib/systemd/boot/efi/systemd-bootx64.efi ::/EFI/BOOT/BOOTX64.EFI
+{{- end}}
+  mcopy -i ccloudvm.fat usr/lib/systemd/boot/efi/{{.Arch.EFILoader}} ::/EFI/BOOT/{{.Arch.EFIDefault}}
   mcopy -i ccloudvm.fat ccloudvm.conf ::/loader/entries/debian.conf
+{{- if .Arch.PC}}
   syslinux --install ccloudvm.fat
+{{- end}}
 '
 mv "$1.raw" "$1/ccloudvm.raw"
 truncate -s 4G "$1/ccloudvm.raw"
 printf 'label: dos\nstart=2048, size=131072, type=ef, bootable\nstart=133120, type=83\n' | chroot "$1" sfdisk -q /ccloudvm.raw
 mv "$1/ccloudvm.raw" "$1.raw"
+{{- if .Arch.PC}}
 dd if="$1/usr/lib/syslinux/mbr/mbr.bin" of="$1.raw" bs=440 count=1 conv=notrunc status=none
+{{- end}}
 dd if="$1/ccloudvm.fat" of="$1.raw" bs=1M seek=1 conv=notrunc,sparse status=none
 qemu-img convert -f raw -O qcow2 "$1.raw" "$1/ccloudvm.disk"
 rm "$1/ccloudvm.fat" "$1/ccloudvm.cfg" "$1/ccloudvm.conf"

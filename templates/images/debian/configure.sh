@@ -22,7 +22,7 @@ echo 'LABEL=root / ext4 defaults,noinit_itable 0 0' > etc/fstab
 echo localhost > etc/hostname
 ln -sf ../run/systemd/resolve/stub-resolv.conf etc/resolv.conf
 # The kernel is booted from outside, so it must stay the one whose modules are here.
-chroot . apt-mark hold linux-image-amd64 $(ls boot | sed -n 's/^vmlinuz-/linux-image-/p') > /dev/null
+chroot . apt-mark hold {{.Arch.Kernel}} $(ls boot | sed -n 's/^vmlinuz-/linux-image-/p') > /dev/null
 # Work that a machine of a day does not need, or that would run in the middle of its set-up.
 for unit in apt-daily.timer apt-daily-upgrade.timer apt-daily.service apt-daily-upgrade.service dpkg-db-backup.timer \
     e2scrub_all.timer e2scrub_reap.service fstrim.timer man-db.timer logrotate.timer motd-news.timer \
