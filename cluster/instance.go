@@ -28,6 +28,8 @@ type Instance struct {
 	Node       string `json:"node,omitempty"`
 	// it has run on Node, where the restart policy on-node keeps it
 	Bound bool `json:"bound,omitempty"`
+	// of the node on which it last ran; empty if it has not run, or only under an earlier release
+	Architecture Architecture `json:"architecture,omitempty"`
 	// a failover has moved it off its node, and it has not run or ended since; it waits
 	// without a deadline for capacity and for its network
 	Displaced bool `json:"displaced,omitempty"`
