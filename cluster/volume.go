@@ -82,6 +82,8 @@ type VolumeFolder struct {
 	Path string `json:"path" maxLength:"1024" doc:"absolute, on the user's machine"`
 	File bool   `json:"file,omitempty" doc:"the path is a file, which the volume has under its base name"`
 	Hash string `json:"hash,omitempty" maxLength:"64" doc:"of the path's content when it was last copied"`
+
+	Granted bool `json:"granted,omitempty" doc:"a granted directory has taken the place of the volume, whose data may be outdated"`
 }
 
 // Storage is what keeps a volume.
