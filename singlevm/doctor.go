@@ -11,12 +11,14 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/packages"
@@ -87,6 +89,9 @@ func (s *Setup) Doctor(ctx context.Context) []Finding {
 	for _, need := range packages.Missing(packages.Machines) {
 		findings = append(findings, Finding{Check: need.Name, OK: true, Note: fmt.Sprintf("%v; it %s", need.Check(ctx, installCommand), need.Why)})
 	}
+	if problem := s.engineRuntime(ctx); problem != "" {
+		findings = append(findings, Finding{Check: "Docker's runtime", Problem: problem})
+	}
 	// a cluster works without them
 	return append(findings, Finding{Check: "virtual machines", OK: true, Note: s.accelerator(ctx)})
 }
@@ -111,6 +116,14 @@ func root(context.Context) error {
 
 func (s *Setup) dockerAnswers(ctx context.Context) error {
 	return install.EngineAnswers(ctx, s.engine)
+}
+
+// engineRuntime says why tenants could use GPUs without a grant, or returns "".
+func (s *Setup) engineRuntime(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	info, _ := s.engine.Info(ctx) // dockerAnswers reports a failure
+	return container.RuntimeProblem(info)
 }
 
 func (s *Setup) space(context.Context) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -76,6 +77,7 @@ func (n node) containers() (driver.Driver, part, error) {
 	settings := container.Config{
 		Cluster: n.Config.Name, Node: n.id, Host: n.Config.Launcher.Docker, Log: n.logger,
 		PulledFile: filepath.Join(n.Config.Launcher.Directory, "pulled-images.json"),
+		Reserved:   n.ownPaths(),
 		// how many fewer is the launcher's to say
 		Parallel: cmp.Or(n.Config.Launcher.MaxParallelStarts, launcher.DefaultMaxParallelStarts()),
 	}
@@ -84,6 +86,17 @@ func (n node) containers() (driver.Driver, part, error) {
 	}
 	made, err := container.New(settings)
 	return made, plugin.Run, err
+}
+
+// ownPaths returns the files and directories that ciao uses on this machine. Some may be empty.
+func (n node) ownPaths() []string {
+	c := n.Config
+	program, _ := os.Executable() // then CNCIs cannot start either
+	return append([]string{
+		program, n.File, c.PKI.Directory, c.Controller.Directory, c.Scheduler.Directory, c.Edge.Directory,
+		c.Launcher.Directory, c.Launcher.StorageDirectory(), c.Storage.Ceph.Configuration, c.Storage.Ceph.Keyring,
+		c.Controller.Store.Key, c.Web.Key, c.Web.OIDC.ClientSecretFile,
+	}, c.Launcher.Processes.Paths...) // all tenants' processes run programs from those
 }
 
 func (n node) processes() (driver.Driver, part, error) {

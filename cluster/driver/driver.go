@@ -35,6 +35,8 @@ type Instance struct {
 	Root uint64 `json:",omitempty"`
 	// in order; a newer generation may have others
 	Volumes []Volume
+	// those of Spec's grants that the tenant has on this node
+	Grants []Grant `json:",omitempty"`
 	// Secrets is a directory in memory that WriteSecrets has filled; empty without Spec.Secrets. It
 	// is the same in every generation, and is filled from Create to the last run. The driver shows
 	// it at cluster.SecretsDirectory, and must not copy it to a disk.

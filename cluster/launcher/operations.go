@@ -270,7 +270,7 @@ func (j *job) instance() driver.Instance {
 	r := &j.record
 	instance := driver.Instance{
 		ID: r.ID, Generation: r.Generation, Name: r.Name, Tenant: r.Tenant, Kind: r.Kind, Spec: *r.Spec,
-		Privileged: r.Privileged, Root: r.Root, Directory: j.launcher.records.path(r.ID),
+		Privileged: r.Privileged, Grants: r.Grants, Root: r.Root, Directory: j.launcher.records.path(r.ID),
 	}
 	if r.Kind == cluster.KindContainer && j.launcher.config.Login != nil {
 		instance.Login = j.login
@@ -307,10 +307,15 @@ func (o *owner) forget() outcome {
 	return result
 }
 
+// blocks reports whether a start waits without limit for a cause to pass.
+func blocks(cause cluster.Cause) bool {
+	return cause == cluster.CauseStorage || cause == cluster.CauseGrant
+}
+
 // classify says what can help against an error.
 func classify(op operation, err error) failure {
 	switch {
-	case errors.Is(err, errNoSecrets), cluster.CauseOf(err) == cluster.CauseStorage:
+	case errors.Is(err, errNoSecrets), blocks(cluster.CauseOf(err)):
 		return blocked
 	case errors.Is(err, cluster.ErrUnavailable), errors.Is(err, cluster.ErrTimeout), errors.Is(err, context.DeadlineExceeded):
 		return unavailable

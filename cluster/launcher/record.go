@@ -16,6 +16,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
@@ -34,6 +35,7 @@ type record struct {
 	Privileged bool                  `json:"privileged,omitempty"`
 	Image      *payload.Image        `json:"image,omitempty"`
 	Volumes    []payload.Volume      `json:"volumes,omitempty"`
+	Grants     []driver.Grant        `json:"grants,omitempty"`
 	// host:port of the controller that sent the start; the values of secrets are never recorded
 	SecretsAt string `json:"secrets_at,omitempty"`
 	Peers     string `json:"peers,omitempty"` // see payload.Start
@@ -87,7 +89,10 @@ func (r *record) describe(s *payload.Start) {
 	r.Generation, r.Want = s.Generation, cluster.WantActive
 	r.Name, r.Tenant, r.Kind, r.Spec, r.Privileged, r.Image, r.Volumes = s.Name, s.Tenant, s.Kind, new(s.Spec), s.Privileged, s.Image, s.Volumes
 	r.Subnet, r.MAC, r.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
-	r.SecretsAt, r.Peers, r.Root = s.SecretsAt, s.Peers, s.Root
+	r.SecretsAt, r.Peers, r.Root, r.Grants = s.SecretsAt, s.Peers, s.Root, nil
+	for _, g := range s.Grants {
+		r.Grants = append(r.Grants, driver.Grant(g))
+	}
 }
 
 // noSpec is the Spec of an instance whose start the node has not accepted.

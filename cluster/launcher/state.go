@@ -100,7 +100,7 @@ func (m *machine) reason() string {
 func (m *machine) why() cluster.Cause {
 	if state := m.state(); state == cluster.Failed || state == cluster.Starting && m.blocked == "" && m.lastTry != "" {
 		return cmp.Or(m.cause, cluster.CauseStart)
-	} else if state == cluster.Starting && m.blocked != "" && m.cause == cluster.CauseStorage {
+	} else if state == cluster.Starting && m.blocked != "" && blocks(m.cause) {
 		return m.cause
 	}
 	return ""

@@ -42,7 +42,7 @@ const (
 	unavailable         // retrying may help
 	refused             // retrying does not help
 	noRoom              // another node may have room
-	blocked             // it waits for a controller or for Ceph, however long that takes
+	blocked             // it waits for a controller, Ceph or a grant, however long that takes
 )
 
 // action is what the owner has to do next.
@@ -68,6 +68,8 @@ type machine struct {
 	lastTry   string // why the last attempt of the present start failed
 	blocked   string // what the present start waits for
 	blocks    int    // how often in a row it was blocked
+	// the last step was blocked, so a successful create does not end the wait
+	startBlocked bool
 
 	cause cluster.Cause // of the last failed attempt of this generation's start; on disk
 
@@ -215,7 +217,7 @@ func (m *machine) failed(o outcome) action {
 	case connect, create, start:
 		m.prepared, m.carrier.Condition, m.lastTry, m.cause = fresh, "", o.reason, o.cause
 		if o.failed == blocked { // the reason is the whole story, and no attempt is used up
-			m.lastTry, m.blocked = "", o.reason
+			m.lastTry, m.blocked, m.startBlocked = "", o.reason, o.operation == start
 			m.blocks++
 			return action{wait: backoff(m.blocks)}
 		}
@@ -250,11 +252,14 @@ func (m *machine) succeed(o outcome) {
 	case connect:
 		m.prepared = connected
 	case create:
-		m.blocked, m.blocks = "", 0
+		if !m.startBlocked {
+			m.blocked, m.blocks = "", 0
+		}
 		m.prepared, m.imageVolumes = created, imageVolumesOf(o.status, m.imageVolumes)
 		m.carrier = driver.Status{Condition: driver.Created, Generation: o.generation}
 	case start:
 		m.attempts, m.prepared, m.cause = 0, fresh, ""
+		m.blocked, m.blocks = "", 0
 		m.carrier = driver.Status{Condition: driver.Running, Generation: m.carrier.Generation}
 	case stop:
 		m.carrier = driver.Status{Condition: driver.Ended, Generation: m.carrier.Generation}

@@ -343,6 +343,31 @@ func TestBlockedStartNeverGivesUp(t *testing.T) {
 	}
 }
 
+// Only the engine's start finds that a GPU's driver is not loaded.
+func TestStartThatIsBlockedLastKeepsItsReason(t *testing.T) {
+	m := newly()
+	m.command(cluster.WantActive, 1)
+	var backOff time.Duration
+	for range 100 {
+		switch m.running {
+		case idle:
+			m.passed()
+		case look:
+			found(nothing)(&m)
+		case start:
+			backOff = m.ended(outcome{operation: start, generation: 1, failed: blocked, reason: "waits", cause: cluster.CauseGrant}).wait
+		default:
+			m.ended(outcome{operation: m.running, generation: 1})
+		}
+		if backOff > 0 && (m.reason() != "waits" || m.why() != cluster.CauseGrant) {
+			t.Fatalf("during %q, the reason is %q (%s)", m.running, m.reason(), m.why())
+		}
+	}
+	if backOff != maxBackoff {
+		t.Errorf("it retries after %s", backOff)
+	}
+}
+
 func TestNewer(t *testing.T) {
 	order := []struct {
 		want       cluster.Desired

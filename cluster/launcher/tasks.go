@@ -92,6 +92,8 @@ func (h host) run(ctx context.Context, request task.Request, report task.Report)
 		return task.Result{}, h.grow(ctx, *request.Grow)
 	case request.ProbeStorage:
 		return task.Result{}, h.launcher.probeStorage(ctx)
+	case request.CheckGrant != nil:
+		return h.launcher.checkGrant(ctx, *request.CheckGrant)
 	case request.Move != nil && h.launcher.config.Mover != nil:
 		return h.launcher.config.Mover.Step(ctx, *request.Move, report)
 	case h.launcher.config.Worker == nil:
@@ -102,4 +104,13 @@ func (h host) run(ctx context.Context, request task.Request, report task.Report)
 		}
 	}
 	return h.launcher.config.Worker.Run(ctx, h, request, report)
+}
+
+func (l *Launcher) checkGrant(ctx context.Context, resource cluster.HostResource) (task.Result, error) {
+	checker, able := l.drivers[cluster.KindContainer].(driver.GrantChecker)
+	if !able {
+		return task.Result{}, fmt.Errorf("%w: grants are for containers, and this node runs none; choose a node with Docker", cluster.ErrInvalid)
+	}
+	found, err := checker.CheckGrant(ctx, resource)
+	return task.Result{Grant: found}, err
 }

@@ -33,8 +33,10 @@ func configurationMounts(instance driver.Instance) (all []mount.Mount) {
 	return all
 }
 
-// isConfiguration tells these mounts from volumes, which are recursive.
-func isConfiguration(m mount.Mount) bool { return m.BindOptions != nil && m.BindOptions.NonRecursive }
+// isConfiguration tells these mounts from volumes, which are recursive, and from host mounts.
+func isConfiguration(m mount.Mount) bool {
+	return m.BindOptions != nil && m.BindOptions.NonRecursive && !isHostMount(m)
+}
 
 // sameConfiguration reports whether a container has the mounts that its instance needs.
 func sameConfiguration(found container.InspectResponse, instance driver.Instance) bool {
@@ -55,7 +57,7 @@ func (d *Driver) giveFiles(ctx context.Context, instance driver.Instance) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	release, err := stageSubpaths(instance.ID, found)
+	release, err := stageSubpaths(ctx, instance.ID, found)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -33,7 +34,7 @@ func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive 
 		return err
 	}
 	defer release()
-	checkVisible := d.visibility(ctx, found)
+	checkVisible := d.visibility(ctx, found, false)
 	source := path.Clean(c.Path)
 	if c.FollowLink || filecopy.WantsDirectory(c.Path) {
 		var directory bool
@@ -77,7 +78,7 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 		return err
 	}
 	defer release()
-	checkVisible := d.visibility(ctx, found)
+	checkVisible := d.visibility(ctx, found, true)
 	user, err := d.userOf(ctx, found)
 	if err != nil {
 		return err
@@ -124,11 +125,13 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 }
 
 // visibility returns a check that refuses a path in a file system that only the running container
-// has. The engine would use the directory that is hidden beneath it.
-func (d *Driver) visibility(ctx context.Context, found container.InspectResponse) func(name string) error {
+// has. The engine would use the directory that is hidden beneath it. For writing, it also
+// refuses host mounts, whose files ciao never changes.
+func (d *Driver) visibility(ctx context.Context, found container.InspectResponse, writing bool) func(name string) error {
+	protected := slices.DeleteFunc(slices.Clone(found.HostConfig.Mounts), func(m mount.Mount) bool { return !writing || !isHostMount(m) })
 	links := d.linksIn(found.ID)
 	resolve := func(name string) string {
-		if len(found.HostConfig.Tmpfs) == 0 {
+		if len(found.HostConfig.Tmpfs)+len(protected) == 0 {
 			return name
 		}
 		return links.resolve(ctx, absolute(name))
@@ -153,6 +156,9 @@ func (d *Driver) visibility(ctx context.Context, found container.InspectResponse
 		if inMemory > mounted {
 			return fmt.Errorf("%w: %q is in a file system in memory, which `ciao cp` cannot reach in a container; use `ciao exec` with cat or tar", cluster.ErrInvalid, name)
 		}
+		if mounted > 0 && slices.ContainsFunc(protected, func(m mount.Mount) bool { return depth(m.Target) == mounted }) {
+			return fmt.Errorf("%w: %q is in a granted directory of the node, which ciao never changes; write there with `ciao exec` and cat or tar", cluster.ErrInvalid, name)
+		}
 		return classify("copy files", links.err)
 	}
 }
@@ -172,7 +178,7 @@ func (d *Driver) toCopy(ctx context.Context, id string) (found container.Inspect
 	case isHooked(found) && !d.ports.Exists(): // the engine would say that every file is missing
 		return found, nil, errHookLost
 	}
-	if release, err = stageSubpaths(id, found); err != nil {
+	if release, err = stageSubpaths(ctx, id, found); err != nil {
 		return found, nil, err
 	}
 	if err := checkReadable(ctx, d.connection, found); err != nil {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -26,6 +25,9 @@ func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress 
 	}
 	if progress == nil {
 		progress = func(string, string) {}
+	}
+	if err := d.findGranted(ctx, instance, progress); err != nil {
+		return err
 	}
 	// The engine refuses a mount without a source, but only the container can tell who its user is.
 	if err := driver.WriteFiles(instance, 0, 0); err != nil {
@@ -85,7 +87,8 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	host.Sysctls = namespaceSysctls(instance.Spec, d.engine().ClientVersion())
 	host.Mounts = append(ready.mounts, configurationMounts(instance)...)
 	host.Tmpfs, host.Ulimits = tmpfsOptions(ready.tmpfs, instance.Spec.Requirements), limits
-	release, err := subpath.Stage(instance.ID, instance.Volumes)
+	host.Devices, host.DeviceRequests = devicesOf(instance)
+	release, err := stage(ctx, instance.ID, instance.Volumes, hostMounts(instance))
 	if err != nil {
 		return err
 	}
@@ -195,7 +198,7 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, progress f
 	reranked := found.HostConfig.MemoryReservation != wanted.MemoryReservation || found.HostConfig.CPUShares != wanted.CPUShares ||
 		recent && reserved != strconv.FormatInt(wanted.MemoryReservation, 10)
 	if !usable || resized || reranked || isOldRoot(found.Config.Labels[labelRoot], instance) ||
-		!sameVolumes(found, instance) || !sameConfiguration(found, instance) {
+		!sameVolumes(found, instance) || !sameConfiguration(found, instance) || !sameDevices(found, instance) {
 		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}

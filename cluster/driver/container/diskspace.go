@@ -80,18 +80,20 @@ func (d *disk) look() error {
 // LocalEngine returns the engine's client and the directories that hold its images and containers.
 // It returns no directories if the engine is remote or does not answer.
 func (d *Driver) LocalEngine(ctx context.Context) (*client.Client, []string) {
-	if !strings.HasPrefix(d.engine().DaemonHost(), "unix://") || d.ready(ctx) != nil {
+	if !strings.HasPrefix(d.engine().DaemonHost(), "unix://") {
 		return d.engine(), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	info, err := d.engine().Info(ctx)
+	info, err := d.info(ctx)
 	if err != nil || info.DockerRootDir == "" {
 		return d.engine(), nil
 	}
+	return d.engine(), localDirectories(info)
+}
+
+func localDirectories(info system.Info) []string {
 	// without the file, containerd has its defaults
 	configuration, _ := os.ReadFile("/etc/containerd/config.toml")
-	return d.engine(), directoriesOf(info, string(configuration))
+	return directoriesOf(info, string(configuration))
 }
 
 // directoriesOf returns where images and containers are: in the engine's directory, or in

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -44,6 +45,7 @@ type Driver struct {
 	networks   networks
 	ports      netplugin.Hook
 	hooking    hooking
+	reserved   atomic.Pointer[[]string] // see reservedPaths; nil until the engine is asked
 	meter      cgroup.Meter
 	freezer    cgroup.Freezer
 	seen       observedEnds
@@ -103,6 +105,8 @@ type Config struct {
 	Log      *slog.Logger // nil logs nothing
 	// PulledFile, if set, keeps the list of pulled images for CollectImages across restarts.
 	PulledFile string
+	// Reserved are ciao's own files and directories, which no granted directory may overlap.
+	Reserved []string
 	// WrapPull, if set, is called for each pull from a registry, and calls pull to carry it out.
 	WrapPull func(ctx context.Context, reference string, pull func(context.Context) error) error
 }

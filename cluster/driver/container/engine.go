@@ -9,6 +9,7 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/internal/pidfd"
@@ -55,10 +56,19 @@ func startOf(process, bridge time.Time) (started, restored time.Time) {
 
 // liveRestore says whether containers outlive the engine.
 func (d *Driver) liveRestore(ctx context.Context) (bool, error) {
+	info, err := d.info(ctx)
+	return info.LiveRestoreEnabled, err
+}
+
+// info returns the engine's settings.
+func (d *Driver) info(ctx context.Context) (system.Info, error) {
+	if err := d.ready(ctx); err != nil {
+		return system.Info{}, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	info, err := d.engine().Info(ctx)
-	return info.LiveRestoreEnabled, classify("ask the Docker Engine for its settings", err)
+	return info, classify("ask the Docker Engine for its settings", err)
 }
 
 // socketOwner is the process that listens on a unix socket (SO_PEERCRED, unix(7)); 0 is unknown.

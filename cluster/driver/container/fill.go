@@ -93,10 +93,10 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, inst
 
 // copyFromOuter copies what an outer attached volume has at a target, if it has anything. It
 // follows no link out of that volume. A shared volume is never copied, because another instance
-// may be writing to it.
+// may be writing to it, and neither is a host mount.
 func copyFromOuter(ctx context.Context, instance driver.Instance, mounts mountPlan, target, into string) (found bool, err error) {
 	outer, inside := mounts.beneath(target)
-	if outer.Type != mount.TypeBind {
+	if outer.Type != mount.TypeBind || isHostMount(outer) {
 		return false, nil
 	}
 	for _, v := range instance.Volumes {

@@ -76,14 +76,9 @@ func (d *Driver) hookSupport(ctx context.Context) (directory string, usable bool
 	if known || !strings.HasPrefix(d.engine().DaemonHost(), "unix://") {
 		return directory, usable, nil
 	}
-	if err := d.ready(ctx); err != nil {
-		return "", false, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	info, err := d.engine().Info(ctx)
+	info, err := d.info(ctx)
 	if err != nil {
-		return "", false, classify("ask the Docker Engine for its settings", err)
+		return "", false, err
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -17,6 +17,9 @@ import (
 // one.
 func (d *Driver) Start(ctx context.Context, id string) error {
 	err := d.start(ctx, id)
+	if cluster.CauseOf(err) == cluster.CauseGrant {
+		return err
+	}
 	if err != nil && full(err.Error()) {
 		return fmt.Errorf("start the container of instance %s: %w", id, noRoom(cluster.ErrUnavailable, err))
 	}
@@ -61,7 +64,7 @@ func (d *Driver) start(ctx context.Context, id string) error {
 		return err
 	}
 	if known && !found.State.Running {
-		release, err := stageSubpaths(id, found)
+		release, err := stageSubpaths(ctx, id, found)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ var (
 	badUlimit    = lazyregexp.New(`error setting rlimit.*(?:operation not permitted|invalid argument)`)
 )
 
-// explainStart rewords a start's error that only the user can correct; nil for any other result.
+// explainStart rewords a start's error that only a person can correct; nil for any other result.
 func explainStart(err error) error {
 	if err == nil {
 		return nil
@@ -26,14 +26,14 @@ func explainStart(err error) error {
 	if found := noUser.FindStringSubmatch(err.Error()); found != nil {
 		return unknownUser(found[1])
 	}
-	if refusal := cmp.Or(misplacedConfiguration(err), unusableDirectory(err), refusedByKernel(err)); refusal != nil {
+	if refusal := cmp.Or(missingDevice(err), misplacedConfiguration(err), unusableDirectory(err), refusedByKernel(err)); refusal != nil {
 		return refusal
 	}
 	switch found := noDirectory.FindStringSubmatch(err.Error()); {
 	case found == nil:
 		return missingProgram(err)
 	case found[2] == "not a directory":
-		return fmt.Errorf("%w: the target %s of a volume is a file, or is below a file, or is a directory while its subpath is a file; choose another target", cluster.ErrInvalid, found[1])
+		return fmt.Errorf("%w: the target %s of a volume or host mount is a file, or is below a file, or is a directory while its subpath is a file; choose another target", cluster.ErrInvalid, found[1])
 	default:
 		return notInReadOnlyVolume(found[1])
 	}

@@ -67,7 +67,7 @@ func check(instance driver.Instance) error {
 	if instance.Spec.NeedsPrivilege() && !instance.Privileged {
 		return fmt.Errorf("instance %s: the tenant is not allowed to run privileged containers, to add capabilities beyond the default set, or to raise ulimits that affect other instances; an operator can allow it: %w", instance.Name, cluster.ErrPermission)
 	}
-	return nil
+	return checkGrants(instance)
 }
 
 // engineConfig is the container's own configuration. from is the image, or what was kept of the

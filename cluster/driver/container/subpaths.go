@@ -1,6 +1,7 @@
 package container
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 
@@ -13,44 +14,73 @@ import (
 )
 
 // The engine resolves the sources of a container's mounts when it creates the container, at each
-// start, and at each access to its files. Subpaths must be staged during those calls.
+// start, and at each access to its files. Subpaths and host mounts must be staged during those
+// calls.
 
-// labelSubpaths is the label of a container that lists its subpaths, as JSON.
+// labelSubpaths is the label of a container that lists its subpaths and host mounts, as JSON.
 const labelSubpaths = "ciao.subpaths"
 
 type subpathRecord struct {
 	Volume    string `json:"volume"` // its name, for messages
 	Directory string `json:"directory"`
 	Subpath   string `json:"subpath"`
+
+	Host *subpath.HostMount `json:"host,omitempty"` // in place of the other fields
 }
 
-// subpathsLabel is empty if the instance has no subpath.
+// subpathsLabel is empty if the instance has nothing to stage.
 func subpathsLabel(instance driver.Instance) string {
 	var records []subpathRecord
 	for _, v := range instance.Volumes {
 		if v.Subpath != "" {
-			records = append(records, subpathRecord{v.Name, v.Place.Directory, v.Subpath})
+			records = append(records, subpathRecord{Volume: v.Name, Directory: v.Place.Directory, Subpath: v.Subpath})
 		}
+	}
+	for _, m := range hostMounts(instance) {
+		records = append(records, subpathRecord{Host: &m})
 	}
 	if records == nil {
 		return ""
 	}
-	label, _ := json.Marshal(records) // it holds only strings
+	label, _ := json.Marshal(records) // it holds only strings and booleans
 	return string(label)
 }
 
 // stageSubpaths stages the subpaths of an existing container. A container inherits labels from its
 // image, so a record counts only if it matches one of the container's mounts.
-func stageSubpaths(id string, found container.InspectResponse) (release func(), err error) {
+func stageSubpaths(ctx context.Context, id string, found container.InspectResponse) (release func(), err error) {
 	var records []subpathRecord
 	_ = json.Unmarshal([]byte(found.Config.Labels[labelSubpaths]), &records) // usually there is none
+	isMounted := func(source string) bool {
+		return slices.ContainsFunc(found.HostConfig.Mounts, func(m mount.Mount) bool { return m.Source == source })
+	}
 	var volumes []driver.Volume
+	var hosts []subpath.HostMount
 	for _, r := range records {
 		v := driver.Volume{Name: r.Volume, Place: storage.Place{Directory: r.Directory}, Subpath: r.Subpath}
-		source := subpath.Source(id, v)
-		if slices.ContainsFunc(found.HostConfig.Mounts, func(m mount.Mount) bool { return m.Source == source }) {
+		switch {
+		case r.Host == nil && isMounted(subpath.Source(id, v)):
 			volumes = append(volumes, v)
+		case r.Host != nil && isMounted(r.Host.Source(id)):
+			hosts = append(hosts, *r.Host)
 		}
 	}
-	return subpath.Stage(id, volumes)
+	return stage(ctx, id, volumes, hosts)
+}
+
+// stage makes the sources of volumes and host mounts exist until release is called.
+func stage(ctx context.Context, id string, volumes []driver.Volume, hosts []subpath.HostMount) (release func(), err error) {
+	if len(hosts) == 0 {
+		return subpath.Stage(id, volumes)
+	}
+	first, err := hosts[0].Stage(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	rest, err := stage(ctx, id, volumes, hosts[1:])
+	if err != nil {
+		first()
+		return nil, err
+	}
+	return func() { rest(); first() }, nil
 }

@@ -122,7 +122,8 @@ func (v ownVolume) mount() mount.Mount {
 	return mount.Mount{Type: mount.TypeVolume, Source: v.Name, Target: v.Target, VolumeOptions: &mount.VolumeOptions{NoCopy: true}}
 }
 
-// binds are the instance's attached volumes. The engine does not create a missing directory.
+// binds are the instance's attached volumes and its host mounts, which cover own volumes in the
+// same way. The engine does not create a missing directory.
 func binds(instance driver.Instance) (all []mount.Mount) {
 	for _, v := range instance.Volumes {
 		all = append(all, mount.Mount{
@@ -133,10 +134,10 @@ func binds(instance driver.Instance) (all []mount.Mount) {
 			BindOptions: &mount.BindOptions{Propagation: mount.PropagationRPrivate},
 		})
 	}
-	return all
+	return append(all, hostBinds(instance)...)
 }
 
-// attachedTo returns the volumes that are attached to a container.
+// attachedTo returns the binds of a container.
 func attachedTo(found container.InspectResponse) []mount.Mount {
 	return slices.DeleteFunc(slices.Clone(found.HostConfig.Mounts), func(m mount.Mount) bool { return m.Type != mount.TypeBind || isConfiguration(m) || isHookMount(m) })
 }

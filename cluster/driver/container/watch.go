@@ -69,6 +69,7 @@ func (d *Driver) follow(ctx context.Context, changed chan<- string) {
 		if worked {
 			retries = 0
 			d.hooking.forget()
+			d.reserved.Store(nil)
 			// the engine may be gone; this finds out at once
 			send(ctx, changed, "")
 		}

@@ -1,4 +1,4 @@
-// Package subpath lets a runtime mount a file or directory inside a volume.
+// Package subpath lets a runtime mount a file or directory inside a volume or a grant.
 //
 // A tenant controls the volume's content, and can replace any part of a path with a symbolic link
 // at any time. So a runtime never gets a path inside a volume. [Stage] opens the subpath without
@@ -20,6 +20,7 @@ import (
 	"github.com/gofrs/flock"
 	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
@@ -38,7 +39,11 @@ func Source(instance string, v driver.Volume) string {
 	if v.Subpath == "" {
 		return v.Place.Directory
 	}
-	sum := sha256.Sum256([]byte(v.Place.Directory + "\x00" + v.Subpath))
+	return source(instance, v.Place.Directory+"\x00"+v.Subpath)
+}
+
+func source(instance, what string) string {
+	sum := sha256.Sum256([]byte(what))
 	return filepath.Join(Root, fmt.Sprintf("%s-%x", instance, sum[:16]), mountPoint)
 }
 
@@ -66,7 +71,7 @@ func Stage(instance string, volumes []driver.Volume) (release func(), err error)
 			continue
 		}
 		directory := filepath.Dir(Source(instance, v))
-		if err := stage(directory, v); err != nil {
+		if err := stageVolume(directory, v); err != nil {
 			release()
 			return nil, err
 		}
@@ -85,18 +90,26 @@ func With(instance string, volumes []driver.Volume, do func() error) error {
 	return do()
 }
 
-func stage(directory string, v driver.Volume) error {
+func stageVolume(directory string, v driver.Volume) error {
 	file, err := open(v, nil)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
+	err = stage(directory, file, func(point string) error {
+		return unix.Mount(fmt.Sprintf("/proc/self/fd/%d", file.Fd()), point, "", unix.MS_BIND, "")
+	})
+	return driver.Classify(cluster.Wrap(err, "volume %s: mount the subpath %q", v.Name, v.Subpath))
+}
+
+// stage has attach mount a file or directory in a staging directory, unless it is mounted there.
+func stage(directory string, file *os.File, attach func(point string) error) error {
 	mu.Lock()
 	defer mu.Unlock()
 	if staged[directory] == nil {
-		lock, err := mount(file, directory)
+		lock, err := mount(file, directory, attach)
 		if err != nil {
-			return driver.Classify(fmt.Errorf("volume %s: mount the subpath %q: %w", v.Name, v.Subpath, err))
+			return err
 		}
 		staged[directory] = &staging{lock: lock}
 	}
@@ -115,8 +128,9 @@ func unstage(directory string) {
 }
 
 // mount creates a staging directory, locks it, and mounts a file or directory in it.
-func mount(file *os.File, directory string) (*flock.Flock, error) {
-	info, err := file.Stat()
+func mount(file *os.File, directory string, attach func(point string) error) (*flock.Flock, error) {
+	var about unix.Statx_t // from the cache, because the file system may hang while mu is locked
+	err := unix.Statx(int(file.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &about)
 	if err = errors.Join(err, collect(directory), os.MkdirAll(directory, 0o700)); err != nil {
 		return nil, err
 	}
@@ -125,13 +139,13 @@ func mount(file *os.File, directory string) (*flock.Flock, error) {
 		return nil, errors.Join(errors.New("another process is using its mount point"), err)
 	}
 	point := filepath.Join(directory, mountPoint)
-	if info.IsDir() {
+	if about.Mode&unix.S_IFMT == unix.S_IFDIR {
 		err = os.Mkdir(point, 0o700)
 	} else {
 		err = unix.Mknod(point, unix.S_IFREG|0o600, 0)
 	}
 	if err == nil {
-		err = unix.Mount(fmt.Sprintf("/proc/self/fd/%d", file.Fd()), point, "", unix.MS_BIND, "")
+		err = attach(point)
 	}
 	if err != nil {
 		return nil, errors.Join(err, remove(directory, lock))
