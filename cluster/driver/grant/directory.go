@@ -81,7 +81,7 @@ func describe(r cluster.HostResource, mountPoints, reserved []string) (found clu
 		warn("containers do not see the file systems that are mounted inside it, such as %q; each needs its own grant", slices.Min(nested))
 	}
 	if holder.Mountpoint == "/" && isEmpty(r.Directory) {
-		warn("%q is empty and on the node's root file system; if a disk belongs there, mount it, and then delete the grant and create it again", r.Directory)
+		warn("%q is empty and on the node's root file system; if a disk belongs there, mount it, and add the node to the grant again", r.Directory)
 	}
 	return found, nil
 }
