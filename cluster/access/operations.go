@@ -219,6 +219,13 @@ var least = map[string]Level{
 	"set-routes":     Member,
 	"list-requests":  Member, // paths may hold tokens
 
+	// Grants of the nodes' directories and devices
+	"list-grants":  Viewer,
+	"get-grant":    Viewer,
+	"create-grant": Operator,
+	"update-grant": Operator,
+	"delete-grant": Operator,
+
 	// Security groups
 	"list-security-groups":  Viewer,
 	"get-security-group":    Viewer,

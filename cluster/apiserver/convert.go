@@ -29,7 +29,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		Move:    cases.MoveOf(i.ID),
 		ID:      i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),
-		Network: i.Network, DNSName: i.DNSName, SecurityGroups: i.Spec.SecurityGroups,
+		Network: i.Network, DNSName: i.DNSName, SecurityGroups: i.Spec.SecurityGroups, HostMounts: i.Spec.HostMounts, Devices: i.Spec.Devices,
 		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Summary: summaryOf(i), Cause: i.Why(), Explanation: i.Explanation,
 		Refusals: list(i.Refusals), ExitCode: i.ExitCode, Restarts: i.Restarts,
 		Ready: i.Ready(), Unready: i.Unready(), Health: healthOf(i),

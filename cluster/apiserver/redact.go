@@ -29,6 +29,10 @@ func redactBody(ctx huma.Context, _ string, body any) (any, error) {
 // whose slices may be the store's.
 func redactFor(ctx context.Context, value any) any {
 	switch value := value.(type) {
+	case api.Grant:
+		return redactGrant(ctx, value)
+	case api.List[api.Grant]:
+		return redactList(value, func(g api.Grant) api.Grant { return redactGrant(ctx, g) })
 	case api.Move:
 		return redactMove(ctx, value)
 	case api.List[api.Move]:
@@ -149,6 +153,8 @@ func summaryOf(i cluster.Instance) string {
 		return ""
 	case i.Cause.OfPull():
 		return "cannot pull its image"
+	case i.Cause == cluster.CauseGrant:
+		return "a granted directory or device is not available"
 	}
 	return cmp.Or(i.Summary, exitSummary(i.ExitCode))
 }
@@ -192,7 +198,7 @@ var openEvents = strings.Fields(`
 	Mapped MappingFailed Unmapped UnmappingFailed DomainActive HostReserved HostCertificateIssued
 	GatewayLost GatewayRestored StandInCreated StandInPromoted StandInRemoved
 	SecurityGroupCreated SecurityGroupChanged SecurityGroupAttached SecurityGroupDetached
-	SecurityGroupDeleted SecurityGroupsUnenforced
+	SecurityGroupDeleted SecurityGroupsUnenforced GrantCreated GrantChanged GrantDeleted
 	SecretCreated SecretRotated SecretDeleted LoginCreated LoginReplaced
 	CertificateIssued CertificateRevoked`)
 

@@ -42,7 +42,7 @@ var expected = map[string]string{
 		GET /repositories, GET /repositories/{}, GET /backups, GET /backups/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
 		GET /services, GET /services/{}, GET /jobs, GET /jobs/{}, GET /secrets, GET /secrets/{}, GET /secrets/{}/uses,
-		GET /deleted-backups, GET /deleted-backups/{},
+		GET /deleted-backups, GET /deleted-backups/{}, GET /grants, GET /grants/{},
 		GET /deletions, GET /deletions/{}, GET /sources, GET /sources/{}, GET /sources/{}/drift, GET /sources/{}/versions,
 		GET /services/{}/revisions, GET /services/{}/history, GET /logins, GET /logins/{}, GET /channels, GET /channels/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
@@ -82,7 +82,7 @@ var expected = map[string]string{
 		GET /nodes/{}/history, POST /tenants, PATCH /tenants/{}, DELETE /tenants/{}, PUT /tenants/{}/quota,
 		POST /pools, PATCH /pools/{}, DELETE /pools/{}, DELETE /events, GET /certificates, POST /certificates,
 		GET /certificates/{}, POST /certificates/revoke, GET /tokens, POST /tokens, GET /tokens/{},
-		POST /moves, POST /moves/{}/cancel,
+		POST /moves, POST /moves/{}/cancel, POST /grants, PATCH /grants/{}, DELETE /grants/{},
 		POST /nodes/{}/revoke, GET /encryption, PATCH /encryption, PATCH /ingress, GET /controllers, POST /controllers, GET /controllers/{}, DELETE /controllers/{},
 		DELETE /tokens/{}, GET /store/snapshot, POST /store/settle, DELETE /tenants/{}/events`,
 }
@@ -369,13 +369,14 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 		})
 	})
 	snapshot, restore, repository, backup := uuid.NewString(), uuid.NewString(), uuid.NewString(), uuid.NewString()
-	move, deletedBackup := uuid.NewString(), uuid.NewString()
+	move, deletedBackup, grant := uuid.NewString(), uuid.NewString(), uuid.NewString()
 	a.Change(func(tx store.Tx) error { // failed hooks quote their output
 		now, failed := time.Now(), cluster.CopyFailed
 		run := cluster.BackupRun{Number: 1, Started: now, Finished: now, Result: cluster.BackupFailed, Missed: []string{"instance web: " + password}}
 		return errors.Join(
 			state.Snapshots.Add(tx, cluster.Snapshot{ID: snapshot, Name: "web", Tenant: tenant, State: failed, Reason: password, Created: now}),
 			state.Restores.Add(tx, cluster.Restore{ID: restore, Tenant: tenant, State: failed, Reason: password, Created: now, Finished: now}),
+			state.Grants.Add(tx, cluster.Grant{ID: grant, Name: "web", Tenant: tenant, Nodes: []cluster.GrantNode{{Node: instance.Node, Warnings: []string{password}}}}),
 			state.Moves.Add(tx, cluster.Move{ID: move, Tenant: tenant, Phase: cluster.MoveDone, Warnings: []string{password}, Created: now, Finished: now}),
 			state.Repositories.Add(tx, cluster.Repository{ID: repository, Name: "web", Tenant: tenant, State: cluster.CopyReady, Run: run, Created: now}),
 			state.DeletedBackups.Add(tx, cluster.Backup{ID: deletedBackup, Name: "old", Tenant: tenant, Repository: repository, State: cluster.CopyDeleted, Deleted: now}),
@@ -392,6 +393,7 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 
 		"snapshots":    snapshot,
 		"restores":     restore,
+		"grants":       grant,
 		"moves":        move,
 		"repositories": repository,
 		"backups":      backup,

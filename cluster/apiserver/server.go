@@ -286,6 +286,7 @@ func (s *Server) register(to audiences) {
 	s.registerDeletions(to)
 	s.registerMoves(to)
 	s.registerSSHKeys(to)
+	s.registerGrants(to)
 	s.registerExternalIPs(to)
 	s.registerSecurityGroups(to)
 	s.registerTenants(to)

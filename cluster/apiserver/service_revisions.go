@@ -54,7 +54,7 @@ func (s *Server) listRevisions(ctx context.Context, in *ofService) (revisions ap
 		if entry.Failure.Revision != 0 {
 			shown.Failure = &entry.Failure
 		}
-		if err := service.CheckSources(snapshot, entry.Revision); err != nil {
+		if err := service.CheckSources(snapshot, row.Tenant, entry.Revision); err != nil {
 			shown.Unavailable = strings.TrimPrefix(err.Error(), cluster.ErrConflict.Error()+": ")
 		}
 		switch {

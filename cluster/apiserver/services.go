@@ -158,6 +158,8 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		Rollout:     row.Rollout.State,
 		Update:      row.Policy(),
 		OnLost:      row.Spec.OnLost,
+		HostMounts:  row.Current.Spec.HostMounts,
+		Devices:     row.Current.Spec.Devices,
 		Aliases:     row.Spec.Aliases,
 		DependsOn:   row.Spec.DependsOn,
 		Routes:      row.Spec.Routes,

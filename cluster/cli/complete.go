@@ -96,6 +96,7 @@ func (s *session) values() map[string]cli.BashCompleteFunc {
 			s.offer(run, nodes, nil)
 		}
 	}
+	values["add-node"], values["remove-node"] = values["node"], values["node"]
 	delete(values, "controller") // that flag takes an address
 	return values
 }

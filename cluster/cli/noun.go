@@ -31,6 +31,7 @@ func entries() []entry {
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
 		{volumes, verbs{"create": (*session).createVolume, "update": (*session).updateVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume,
 			"list": withDeleted(deletedOf("volume"), volumes.listCommand), "delete": (*session).deleteVolume}},
+		{grants, verbs{"create": (*session).createGrant, "update": (*session).updateGrant}},
 		{deletions, nil},
 		{snapshots, verbs{"create": (*session).createSnapshot}},
 		{restores, nil},
@@ -91,13 +92,14 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"list", "deletions snapshots restores moves", "List deleted data, snapshots, or recent restores or moves"},
 	{"list", "secrets logins ssh-keys", "List secrets or logins, without values, or SSH keys"},
 	{"list", "repositories backups deleted-backups", "List backups, or their repositories"},
-	{"list", "volumes files", "List volumes, or the files in a snapshot or backup"},
+	{"list", "volumes grants files", "List volumes, grants, or the files in a snapshot or backup"},
 	{"list", "nodes controllers", "List the nodes, or the controllers (operator)"},
 	{"list", "pools external-ips", "List the pools of external IPs, or the tenant's addresses"},
 	{"list", "users api-keys", "List users and their roles, or API keys (owner)"},
 	{"list", "tokens certificates", "List join tokens, or the certificates of users (operator)"},
 	{"list", "channels events audit", "List channels, events, or the audit log (owner)"},
 	{"show", "route domain ingress", "Show details of routes, domains or the ingress"},
+	{"show", "volume grant", "Show details of volumes, or of granted directories and devices"},
 	{"show", "node controller", "Show details of nodes or controllers"},
 	{"show", "pool external-ip", "Show details of pools or external IPs"},
 	{"show", "user api-key", "Show details of users or API keys"},
@@ -285,7 +287,9 @@ func (n noun[T]) showCommand(s *session) *cli.Command {
 }
 
 func (n noun[T]) deleteCommand(s *session) *cli.Command {
-	n.operator = n.operator || n.removeAsOperator
+	if n.removeAsOperator {
+		n.operator, n.forOwners = true, false
+	}
 	return n.withNames(s, "delete", n.removeUsage, n.connected(s, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) error {
 		if err := allThere(ctx, c, n, args, n.Get); err != nil {
 			return err

@@ -14,7 +14,7 @@ import (
 func addRevisionFields(tx store.Tx) (err error) {
 	now := time.Now().UTC()
 	for _, v := range slices.Collect(state.Volumes.All(tx)) {
-		v.Directory, v.Folder = "/srv/shop", cluster.VolumeFolder{Path: "/srv/shop/state.json", File: true, Hash: "1"}
+		v.Directory, v.Folder = "/srv/shop", cluster.VolumeFolder{Path: "/srv/shop/state.json", File: true, Hash: "1", Granted: true}
 		v.LastMounts = &[]cluster.LastMount{{Service: "db", Project: "shop", Program: "db", Number: 1, Target: "/data", Subpath: "a", Own: true}}
 		err = errors.Join(err, state.Volumes.Put(tx, v))
 	}

@@ -227,11 +227,13 @@ func (p *Plan) deploy(ctx context.Context) error {
 }
 
 // awaitedBy names the last service that gives aliases to the project of service n and is created
-// after it. The services are sent in order, so all aliases exist once that one does.
+// after it. The services are sent in order, so all aliases exist once that one does. With grants,
+// any later service counts, because it may decide the node of those that share its volumes.
 func (d *deployment) awaitedBy(n int) (name string) {
 	services := d.request.Services
+	grants := slices.ContainsFunc(d.request.Recipes, api.CreateWorkload.UsesGrants)
 	for k := n + 1; k < len(services); k++ {
-		if s := services[k]; s.Project == services[n].Project && len(s.Aliases) > 0 && d.steps.Services[k].Result == api.PutCreated {
+		if s := services[k]; s.Project == services[n].Project && (grants || len(s.Aliases) > 0) && d.steps.Services[k].Result == api.PutCreated {
 			name = s.Name
 		}
 	}

@@ -141,6 +141,8 @@ func Staying(node api.Node) error {
 	remedy := "to move those without local data, add or uncordon a suitable node"
 	if !slices.ContainsFunc(node.Staying, func(s cluster.Stay) bool { return s.Cause != cluster.CauseEngine && s.Cause != cluster.CauseDisk }) {
 		remedy = "the evacuation continues when the node works again"
+	} else if !slices.ContainsFunc(node.Staying, func(s cluster.Stay) bool { return s.Cause != cluster.CauseGrant }) {
+		remedy = "otherwise they are down while the node is"
 	} else if node.WithData {
 		remedy = "repeat the command to retry at once"
 	} else if slices.ContainsFunc(node.Staying, func(s cluster.Stay) bool { return s.Cause == cluster.CauseLocalVolume }) {

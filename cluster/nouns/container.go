@@ -11,7 +11,7 @@ import (
 )
 
 // containerKeys are shown only if they are set. The title "hostname" is that of a requirement.
-const containerKeys = "secret targets, container hostname, read only, tmpfs, ulimits, sysctls, groups, " +
+const containerKeys = "secret targets, container hostname, read only, host mounts, devices, tmpfs, ulimits, sysctls, groups, " +
 	"hosts, dns, dns search, tty, stdin open, unset environment, snapshot, backup"
 
 func ifSet(flag bool) string {

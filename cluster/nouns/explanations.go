@@ -125,6 +125,8 @@ func Advice(e api.InstanceExplanation) string {
 		return "Its program ended on its own. The log usually says why."
 	case i.State == cluster.Exited:
 		return "Its program has finished. A server must stay in the foreground to keep an instance running."
+	case i.State == cluster.Starting && i.Cause == cluster.CauseGrant:
+		return "Its node keeps trying, and starts it when the granted directory or device is back."
 	case i.State == cluster.Missing && i.Cause == cluster.CauseEngine:
 		return "The engine of its node does not answer, and the instance may still be running there. It returns when an operator has restarted the engine."
 	case i.State == cluster.Missing:
@@ -147,6 +149,7 @@ var remedies = map[string]string{
 	"node":      "Correct requirements.node, or ask an operator about the node that it names or that has its volumes.",
 	"hostname":  "Correct requirements.hostname.",
 	"labels":    "Correct requirements.labels, or ask an operator to label a node.",
+	"grants":    "Ask an operator to add a suitable node to its grants; `ciao list grants` shows their nodes.",
 	"connected": "Ask an operator to bring the disconnected nodes back.",
 	"inventory": "Wait until the nodes have finished connecting.",
 	"role":      "Ask an operator for a node with the required role.",

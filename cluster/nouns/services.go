@@ -18,12 +18,14 @@ var Services = Noun[api.Service]{
 	Tenant:  func(s api.Service) string { return s.Tenant },
 	Columns: "name, state, ready, updated, revision, address, ports, age, reason",
 	Details: "name, state, reason, ready, updated, depends on, workload, kind, image, revision, previous revision, rollout, urls, address, ports, " +
-		"external ips, update policy, on lost, labels, project, tenant, created, age, id",
-	Optional: "urls",
+		"external ips, host mounts, devices, update policy, on lost, labels, project, tenant, created, age, id",
+	Optional: "urls, host mounts, devices",
 	Values: map[string]func(api.Service) string{
-		"reason":  func(s api.Service) string { return reasonOr(s.Reason, s.Attention) },
-		"ready":   func(s api.Service) string { return fmt.Sprintf("%d/%d", s.Ready, s.Count) },
-		"updated": func(s api.Service) string { return fmt.Sprintf("%d/%d", s.Updated, s.Count) },
+		"reason":      func(s api.Service) string { return reasonOr(s.Reason, s.Attention) },
+		"ready":       func(s api.Service) string { return fmt.Sprintf("%d/%d", s.Ready, s.Count) },
+		"updated":     func(s api.Service) string { return fmt.Sprintf("%d/%d", s.Updated, s.Count) },
+		"host mounts": func(s api.Service) string { return hostMounts(s.HostMounts) },
+		"devices":     func(s api.Service) string { return devices(s.Devices) },
 		"previous revision": func(s api.Service) string {
 			if s.Previous == 0 {
 				return ""

@@ -23,6 +23,7 @@ func TestLinkCannotAddAFlagToACommand(t *testing.T) {
 		"/t/blue/new/service":                       "name workload count labels",
 		"/t/blue/services/sessions/scale":           "count",
 		"/t/blue/new/image":                         "name",
+		"/t/blue/new/grant":                         "name source node",
 		"/t/blue/new/ssh-key":                       "name",
 		"/t/blue/new/external-ip":                   "source instance",
 		"/t/blue/security-groups/caches/attach":     "instance",

@@ -20,6 +20,7 @@ func (s *Site) nounRoutes() {
 	s.jobRoutes()
 	s.imageRoutes()
 	s.sshKeyRoutes()
+	s.grantRoutes()
 	s.secretRoutes()
 	s.registryLoginRoutes()
 	s.externalIPRoutes()

@@ -70,6 +70,7 @@ var groups = []group{
 		{"instances", "Instances", "list-instances", anywhere},
 		{"workloads", "Workloads", "list-workloads", anywhere},
 		{"images", "Images", "list-images", anywhere},
+		{"grants", "Grants", "list-grants", anywhere},
 		{"ssh-keys", "SSH keys", "list-ssh-keys", tenantOnly},
 	}},
 	{"Network", "network", []section{

@@ -173,6 +173,11 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 		summary, next = "cannot use a volume in Ceph", explain("Unless the volume itself is full, ask an operator to check Ceph")
 	case cluster.CauseOutgrown:
 		summary, next = "was stopped", explain("Start it and delete files, or first declare the size that it needs")
+	case cluster.CauseGrant:
+		summary, next = "waits for a granted directory or device", explain("Ask an operator to bring it back on the node; the instance then starts by itself")
+		if i.State != cluster.Starting {
+			summary, next = "cannot use a grant", explain("Remove the cause, and start it again")
+		}
 	case cluster.CausePull:
 		summary, next = "cannot pull its image", explain("Check the image's name and its registry")
 	case cluster.CauseLogin:

@@ -245,7 +245,7 @@ func (s situation) backupOf(c candidate) *cluster.Backup {
 		Subject:    c.Subject,
 		Parts:      c.Capture.Volumes,
 		Node:       c.Node,
-		Warnings:   c.warnings,
+		Warnings:   slices.Concat(c.warnings, subject.Omissions(c.Subject)),
 		Created:    s.now,
 	}
 }

@@ -299,9 +299,6 @@ func CheckSettled(r store.Reader) error {
 	return nil
 }
 
-// addressesClaim serializes the transactions that make a repository writable.
-const addressesClaim = "repository-addresses"
-
 // ClaimAddress refuses a writable repository if another one writes to its address.
 func ClaimAddress(tx store.Tx, r cluster.Repository) error {
 	if r.ReadOnly {
@@ -312,11 +309,17 @@ func ClaimAddress(tx store.Tx, r cluster.Repository) error {
 			return state.Conflictf("%s already writes to this address; delete that one first, which keeps the backups", describe(other, r.Tenant))
 		}
 	}
-	return cmp.Or(checkNesting(tx, r), state.Claims.Put(tx, state.Claim{Key: addressesClaim, Owner: r.ID}))
+	return cmp.Or(checkNesting(tx, r), state.SerializeAddresses(tx, r.ID))
 }
 
-// checkNesting refuses a repository inside the folders of another, whose pruning would delete it.
+// checkNesting refuses a repository inside the folders of another, whose pruning would delete it,
+// and one that containers could reach through a grant.
 func checkNesting(view store.Reader, r cluster.Repository) error {
+	for g := range state.Grants.All(view) {
+		if state.PathsOverlap(g.Directory, r.Address) { // only operators can name a directory
+			return state.Conflictf("the address overlaps %q, which grant %s opens to containers; choose another path", g.Directory, g.Name)
+		}
+	}
 	inside := func(inner, outer string) bool {
 		rest, below := strings.CutPrefix(inner, outer+"/")
 		folder, _, _ := strings.Cut(rest, "/")

@@ -33,6 +33,7 @@ func Start(r store.Reader, i cluster.Instance, controller string) payload.Start 
 		Peers:      i.Peers(),
 		Root:       i.Root,
 	}
+	body.Grants = grantsOf(r, i)
 	if i.Image != nil {
 		body.Image = &payload.Image{Content: *i.Image, Controller: controller}
 	}
@@ -40,6 +41,17 @@ func Start(r store.Reader, i cluster.Instance, controller string) payload.Start 
 		body.SecretsAt = controller
 	}
 	return body
+}
+
+// grantsOf returns those of an instance's grants that its tenant has on its node.
+func grantsOf(r store.Reader, i cluster.Instance) (grants []payload.Grant) {
+	for _, name := range i.Spec.Grants() {
+		g, _ := state.GrantNamed(r, i.Tenant, name)
+		if n, has := g.On(i.Node); has {
+			grants = append(grants, payload.Grant{Name: name, Resource: g.HostResource, MountPoint: n.MountPoint})
+		}
+	}
+	return grants
 }
 
 // Volumes returns an instance's volumes in order, without those that are being detached.

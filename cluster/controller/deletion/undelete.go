@@ -230,6 +230,9 @@ func (u *undeletion) instance(result *Result) error {
 		if err := subject.CheckCanGet(u.tx, present, d); member && err != nil {
 			return err
 		}
+		if err := from.CheckGrants(u.tx, d.Subject.Instance.Spec); !member && err != nil {
+			return err
+		}
 		state.WantDeleted(&present, time.Now().UTC())
 		u.cleared = !member
 		if err := state.Instances.Put(u.tx, present); err != nil || !member {

@@ -40,7 +40,7 @@ func Run(ctx context.Context, env loop.Env) error {
 		return again, errors.Join(err, failure)
 	}
 	// subnets need their gateways on a full disk, too
-	return loop.Supervise(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Subnets, state.Restores, state.Moves, state.Services)
+	return loop.Supervise(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Subnets, state.Restores, state.Moves, state.Services, state.Grants)
 }
 
 // due are the ids of the subnets whose rows must change. Their tenants take turns.

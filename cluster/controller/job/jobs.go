@@ -45,6 +45,9 @@ func Put(tx store.Tx, site state.Site, request Request) (created bool, changed [
 	if err := cmp.Or(checkRecipe(tx, request.Tenant, spec, recipe), state.CheckJobSharing(tx, request.Tenant, request.Name, recipe)); err != nil {
 		return false, nil, err
 	}
+	if err := state.CheckJobGrants(tx, request.Tenant, request.Name, recipe.Spec); err != nil {
+		return false, nil, cluster.Wrap(err, "job %q", request.Name)
+	}
 	now := time.Now().UTC()
 	j, err := state.Jobs.Find(tx, request.Tenant, request.Name)
 	if err != nil {
@@ -220,6 +223,9 @@ func startUnstored(tx store.Tx, site state.Site, tenant string, workload cluster
 		return cluster.Job{}, err
 	}
 	if err := state.CheckSecurityGroups(tx, tenant, workload.Spec.SecurityGroups); err != nil {
+		return cluster.Job{}, err
+	}
+	if err := state.CheckJobGrants(tx, tenant, "", workload.Spec); err != nil {
 		return cluster.Job{}, err
 	}
 	workload.Spec.Health = nil

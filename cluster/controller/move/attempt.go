@@ -131,15 +131,15 @@ func (s *session) open(tx store.Tx, m *cluster.Move) (err error) {
 		return end(tx, m)
 	}
 	s.set.list(m)
-	s.sent = s.set.describe(tx, s.Address)
+	s.sent = s.set.describe(tx, m.To, s.Address)
 	m.Attempt, m.Attempts, m.Reason, m.Cause, m.Live = uuid.NewString(), m.Attempts+1, "", "", false
 	return state.SerializeTenant(tx, m.Tenant) // another move may claim the same resources
 }
 
 // describe returns the description of the resources that is sent to the nodes.
-func (c moveSet) describe(r store.Reader, controller string) (sent task.MoveSet) {
+func (c moveSet) describe(r store.Reader, target, controller string) (sent task.MoveSet) {
 	for _, i := range c.instances {
-		i.Generation++
+		i.Generation, i.Node = i.Generation+1, target
 		sent.Instances = append(sent.Instances, task.MovingInstance{Start: command.Start(r, i, controller), Running: running(i), Grace: time.Duration(i.StopGrace())})
 	}
 	for _, v := range c.volumes {

@@ -146,6 +146,8 @@ func (d decider) pending() decision {
 		return d.bound(d.tell(withdraw, "give it up"))
 	case d.i.Desired == cluster.WantStopped:
 		return d.mark(cluster.Stopped, "")
+	case d.s.company.early:
+		return decision{wake: d.now.Add(groupPoll)}
 	case d.s.company.awaits != "" && d.i.Reason != d.s.company.awaits:
 		return d.mark(cluster.Pending, d.s.company.awaits)
 	case d.s.company.awaits != "" && d.s.company.Sharing != "": // services change such a group, too

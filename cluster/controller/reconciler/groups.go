@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -14,6 +15,7 @@ type company struct {
 	// why the instance must wait before it asks for a node, for the user; empty: it need not
 	awaits  string
 	leaving bool // it waits because the others must leave their node first
+	early   bool // it waits because more members may be about to be created
 }
 
 // companyOf looks up the group of an instance that wants a node.
@@ -23,6 +25,7 @@ func (r *Reconciler) companyOf(view store.Reader, i cluster.Instance) company {
 	}
 	c := company{Company: state.CompanyOf(view, i)}
 	if c.Beside == "" && c.Leader == nil {
+		c.early = awaitsService(view, i, time.Now())
 		return c
 	}
 	group := fmt.Sprintf("group %q", i.Spec.Requirements.Together)

@@ -80,6 +80,7 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 		}
 	}
 	r.observeMesh(batch)
+	r.observeGrants(batch)
 	r.observeVolumes(batch)
 	for row := range state.ExternalIPs.Changes(batch) {
 		r.observeExternalIP(row.Old, row.New, row.Deleted)

@@ -130,6 +130,14 @@ func (r *Reconciler) placed(body payload.Placed) {
 			if state.BreaksGroup(tx, before, d.Node) {
 				return func() { r.placeElsewhere(d) }, nil
 			}
+			if name := lackingGrant(tx, before, d.Node); name != "" {
+				return func() {
+					r.placeElsewhere(d)
+					m := r.memory(d.Instance)
+					m.refusal = "node " + d.Node + " lacks grant " + name
+					m.summary = m.refusal
+				}, nil
+			}
 			// An older scheduler ignores features.
 			if why, reported := tooOld(tx, before, d.Node); why != "" && reported {
 				return func() {
@@ -167,7 +175,9 @@ func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 		return
 	}
 	m.last = command{}
-	reason := cmp.Or(state.WhyDataIsAway(r.store.Latest(), body.Instance), body.Reason, "no node has room for it")
+	view := r.store.Latest()
+	i, _ := state.Instances.Get(view, body.Instance)
+	reason := cmp.Or(state.WhyDataIsAway(view, body.Instance), state.WhyGrantsAreAway(view, i), body.Reason, "no node has room for it")
 	m.summary = state.Clip(reason)
 	if len(m.avoid) > 0 {
 		reason += "; the last node said: " + m.refusal
@@ -175,7 +185,6 @@ func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 	m.refusal, m.refusedAt, m.permanent, m.avoid = state.Clip(reason), now, body.Permanent, nil
 	r.agenda.note(body.Instance, m)
 	r.wake(body.Instance)
-	i, _ := state.Instances.Get(r.store.Latest(), body.Instance)
 	if n := r.networks[i.Subnet]; n != nil {
 		r.wake(n.scouting.refused(i.ID))
 	}

@@ -140,7 +140,7 @@ func (r *Reconciler) unreadable(f ssntp.Frame, err error) {
 // watched are the tables that the reconciler follows.
 func watched() []string {
 	return []string{
-		state.Ingress.Name(), state.Instances.Name(), state.Batches.Name(), state.Subnets.Name(), state.Nodes.Name(),
+		state.Ingress.Name(), state.Instances.Name(), state.Batches.Name(), state.Subnets.Name(), state.Nodes.Name(), state.Grants.Name(),
 		state.Tenants.Name(), state.Restorations.Name(), state.Restores.Name(), state.Pools.Name(), state.ExternalIPs.Name(),
 		state.Volumes.Name(), state.Services.Name(), state.SecurityGroups.Name(), state.Controllers.Name(), state.Moves.Name(),
 		state.Encryptions.Name(),

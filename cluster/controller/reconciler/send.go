@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -50,7 +51,7 @@ func packed(requests []payload.PlacementRequest) int {
 		for key, value := range requests[n].Labels {
 			size += len(key) + len(value)
 		}
-		for _, id := range requests[n].Leaving {
+		for _, id := range slices.Concat(requests[n].Leaving, requests[n].Grants, requests[n].GrantNodes) {
 			size += len(id)
 		}
 		if n == maxRequestsPerPlace || n > 0 && size > maxListBytesPerPlace {

@@ -191,12 +191,16 @@ func (s *step) markRelocated() error {
 		state.PutEvent(s.tx, cluster.Event{Severity: cluster.Warning, Reason: "ClusterRestored", Message: message}))
 }
 
-// pinned names the instances whose workload requires one particular node.
+// pinned names the instances whose workload requires one particular node, or uses grants.
 func pinned(r store.Reader, site Site) (names []string) {
 	for i := range state.Instances.All(r) {
 		owner, _ := state.Tenants.Get(r, i.Tenant)
 		switch needs := i.Spec.Requirements; {
 		case i.Desired == cluster.WantDeleted || i.Released:
+		case i.Spec.UsesGrants() && needs.Node == "":
+			grants := i.Spec.Grants()
+			names = append(names, fmt.Sprintf("instance %s of tenant %s waits for %s; once a new node has the files or device, run %s",
+				i.Name, owner.Name, state.GrantsTitle(grants), state.AddNodeCommand(r, i.Tenant, grants...)))
 		case needs.Node != "":
 			names = append(names, fmt.Sprintf("instance %s of tenant %s requires the old node %s; change its workload", i.Name, owner.Name, needs.Node))
 		case needs.Hostname != "" && !cluster.IsHost(needs.Hostname, site.Hostname):

@@ -24,7 +24,7 @@ func Run(ctx context.Context, env loop.Env) error {
 		return never, err
 	}
 	// an evacuation must finish on a full disk, too
-	return loop.Follow(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Volumes, state.Moves)
+	return loop.Follow(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Volumes, state.Moves, state.Grants)
 }
 
 // candidates are the ids of the instances that may need a step. Their tenants take turns.

@@ -33,7 +33,7 @@ type runner struct {
 func Run(ctx context.Context, env loop.Env) error {
 	l := &runner{env: env, calls: loop.NewCalls(env)}
 	// Restores must finish even if the store's disk is full, because instances wait for them.
-	return loop.Supervise(store.MakingRoom(ctx), env, l.round, state.Restores, state.Snapshots, state.Instances, state.Volumes, state.Nodes)
+	return loop.Supervise(store.MakingRoom(ctx), env, l.round, state.Restores, state.Snapshots, state.Instances, state.Volumes, state.Nodes, state.Grants)
 }
 
 func (l *runner) round(ctx context.Context, workers *loop.Workers) (due time.Time, err error) {

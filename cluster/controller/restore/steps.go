@@ -94,10 +94,24 @@ func (s *situation) chooseNode(r store.Reader) string {
 	if node == "" && tied {
 		node = homeOfCompanions(r, s.volumes)
 	}
+	if node == "" && tied && len(users) == 0 {
+		node = s.nodeOfGrants(r)
+	}
 	if node != "" {
 		return node
 	}
 	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), s.volumes, users...)
+}
+
+// nodeOfGrants returns a node with the grants of the instance that the backup is of, or "". The next
+// user of its volumes probably needs them too.
+func (s *situation) nodeOfGrants(r store.Reader) string {
+	b := state.Backups.Peek(r, s.restore.Source.Backup)
+	if b == nil || b.Subject.Instance == nil || !b.Subject.Instance.Spec.UsesGrants() {
+		return ""
+	}
+	next := cluster.Instance{Tenant: s.restore.Tenant, Kind: cluster.KindContainer, Spec: b.Subject.Instance.Spec}
+	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), s.volumes, next)
 }
 
 // homeOfCompanions returns a connected node that stores a companion of the volumes, or "". Volumes
@@ -136,6 +150,11 @@ func homeOf(r store.Reader, i cluster.Instance) string {
 }
 
 func (s *situation) noNode() string {
+	for _, i := range s.users {
+		if names := i.Spec.Grants(); len(names) > 0 {
+			return fmt.Sprintf("waiting for a connected node that has %s, and suits the instances with the data; an operator can add one with `ciao update grant`", state.GrantsTitle(names))
+		}
+	}
 	return fmt.Sprintf("waiting for a connected compute node that supports %s, and suits the instances with the data", state.RestoreFeature(s.restore.Source))
 }
 

@@ -93,14 +93,14 @@ func RollBackTo(tx store.Tx, site state.Site, s *cluster.Service, number uint64,
 	if err != nil {
 		return Result{}, err
 	}
-	var losses []loss
+	losses := hostMountLosses(tx, old, target.Spec)
 	for _, volume := range droppedVolumes(tx, old, target.Spec) {
 		losses = append(losses, loss{note: "volume " + volume + " is detached", refusal: fmt.Sprintf(
 			"revision %d does not have volume %s, so it would run on older data or none; "+
 				"apply a workload that keeps the volume, or use --force, which keeps it detached", target.Number, volume)})
 	}
 	secrets, err := state.SecretVersions(tx, s.Tenant, target.Spec.Secrets)
-	if err = cmp.Or(err, CheckSources(tx, target)); err != nil {
+	if err = cmp.Or(err, CheckSources(tx, s.Tenant, target)); err != nil {
 		return Result{}, err
 	}
 	event := eventOf(*s, cluster.Info, "ServiceRollingBack", "is rolling back to revision %d on request.", target.Number).WithDetail("")
@@ -126,9 +126,9 @@ func RollBackTo(tx store.Tx, site state.Site, s *cluster.Service, number uint64,
 	return Result{Service: *s, Fields: append(keys, "revision"), Effect: needed.effect(), Notes: notes}, state.PutEvent(tx, event)
 }
 
-// CheckSources refuses a revision whose workload or uploaded images have been deleted. Only those
-// of the current and the previous revision are protected from that.
-func CheckSources(r store.Reader, revision cluster.Revision) error {
+// CheckSources refuses a revision whose workload, uploaded images or grants have been deleted. At
+// most those of the current and the previous revision are protected from that.
+func CheckSources(r store.Reader, tenant string, revision cluster.Revision) error {
 	if !state.Workloads.Has(r, revision.Workload) {
 		return state.Conflictf("workload %s of revision %d has been deleted; apply a manifest with it instead", revision.Name, revision.Number)
 	}
@@ -140,7 +140,7 @@ func CheckSources(r store.Reader, revision cluster.Revision) error {
 			return state.Conflictf("the files of revision %d for %s are no longer stored; deploy them again instead", revision.Number, cmp.Or(v.Target, "a disk"))
 		}
 	}
-	return nil
+	return cluster.Wrap(state.CheckGrants(r, tenant, revision.Spec), "revision %d", revision.Number)
 }
 
 // Pause pauses a service's update or rollback. Instances that are being updated carry on.

@@ -107,7 +107,12 @@ func lastBusy(r store.Reader, s cluster.Service, now time.Time) (last time.Time)
 func membersOf(r store.Reader, service cluster.Service) (members []member) {
 	home := state.HomeOf(r, service)
 	for i := range state.Instances.By(r, state.ByService, service.ID) {
-		members = append(members, member{Instance: i, misplaced: misplaced(r, i, home), carries: canTakeNewRoot(r, i)})
+		m := member{Instance: i, carries: canTakeNewRoot(r, i)}
+		if i.Node != "" && i.Revision != service.Current.Number {
+			m.lackingGrant = state.LackingGrant(r, i.Tenant, service.Current.Spec.Grants(), i.Node)
+		}
+		m.misplaced = m.lackingGrant != "" || misplaced(r, i, home)
+		members = append(members, m)
 	}
 	return members
 }

@@ -18,11 +18,13 @@ type member struct {
 	evacuating bool // it can and must leave its node
 	moving     bool // a move may stop it at any time
 	movable    bool // its node's evacuation may begin a move of it
-	misplaced  bool // the volumes of the current revision are on another node
+	misplaced  bool // the volumes or grants of the current revision are on another node
 	restored   bool // its row is from a backup, so it may have been ready since
 	restoring  bool // it waits for its data
 	canPull    bool // its node can pull an image before an instance needs it
 	carries    bool // its node can carry its VOLUME directories over to a new root
+
+	lackingGrant string // a grant of the current revision that its node lacks
 
 	needs       change // to run the current revision
 	awaited     int    // the routed port on which it has yet to answer during its trial

@@ -20,6 +20,7 @@ type mount struct {
 	cluster.VolumeSpec
 	name   string         // of its volume; empty if that is ephemeral
 	volume cluster.Volume // zero if it does not exist yet
+	grant  string         // of a host mount, which has no volume
 }
 
 // mountsOf resolves the volumes of a workload for one number of a service.
@@ -47,7 +48,7 @@ func temporaryMounts(spec cluster.WorkloadSpec) (tmpfs, files []mount) {
 
 func allMounts(r store.Reader, s cluster.Service, spec cluster.WorkloadSpec, number int) []mount {
 	tmpfs, files := temporaryMounts(spec)
-	return slices.Concat(mountsOf(r, s, spec, number), tmpfs, files)
+	return slices.Concat(mountsOf(r, s, spec, number), tmpfs, files, hostMounts(spec))
 }
 
 func (m mount) hasData() bool { return m.volume.Made && m.volume.State != cluster.VolumeDeleting }
@@ -72,6 +73,8 @@ func (m mount) String() string {
 	switch {
 	case m.Target == "" && m.name == "":
 		return "no volume"
+	case m.grant != "":
+		return "the host mount " + path.Join(m.grant, m.Subpath)
 	case m.Ephemeral && m.ReadOnly && m.Image != "":
 		return "a read-only copy"
 	case m.Ephemeral:
@@ -137,7 +140,7 @@ func successorOf(was mount, mounts []mount) (now mount, swapped bool) {
 		}
 	}
 	for _, m := range mounts {
-		if now.name == "" && m.startsEmpty() && (was.Target == "" || own && state.PerNumber(m.VolumeSpec) && m.volume.ID == "") {
+		if now.name == "" && now.grant == "" && m.startsEmpty() && (was.Target == "" || own && state.PerNumber(m.VolumeSpec) && m.volume.ID == "") {
 			return m, true
 		}
 	}
@@ -159,6 +162,7 @@ func mountLosses(r store.Reader, old, s cluster.Service) (losses []loss) {
 	if !revised {
 		return losses
 	}
+	losses = append(losses, hostMountLosses(r, old, s.Current.Spec)...)
 	for _, number := range numbersOrFirst(old) {
 		from := old.Current.Spec
 		if !roster.vacant(number) {
@@ -212,8 +216,8 @@ func coveredFiles(s cluster.Service, number int, was, now mount, before, after [
 func hiddenImageVolumes(r store.Reader, s cluster.Service, m *member, revised bool) (losses []loss) {
 	before := slices.DeleteFunc(allMounts(r, s, m.Spec, m.Number), mount.takesCopy) // those have no copy yet
 	tmpfs, _ := temporaryMounts(s.Current.Spec)
-	for _, now := range append(mountsOf(r, s, s.Current.Spec, m.Number), tmpfs...) {
-		had := slices.ContainsFunc(before, func(was mount) bool { return was.Target == now.Target && was.sameData(now) })
+	for _, now := range slices.Concat(mountsOf(r, s, s.Current.Spec, m.Number), tmpfs, hostMounts(s.Current.Spec)) {
+		had := slices.ContainsFunc(before, func(was mount) bool { return was.Target == now.Target && (was.grant != "" || was.sameData(now)) })
 		if !had && !now.takesCopy() && (revised || now.hasData()) {
 			remedy := "first add only a new, unshared volume at the VOLUME's path"
 			if now.hasData() {

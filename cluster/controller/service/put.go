@@ -303,6 +303,11 @@ func saveWith(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Serv
 }
 
 func (r *roster) wayToKeepData() string {
+	for _, m := range r.members {
+		if m.data() != "" && m.lackingGrant != "" {
+			return fmt.Sprintf("its node lacks grant %s, so first ask an operator to run `ciao move %s --to NODE` with a node of that grant", m.lackingGrant, m.Name)
+		}
+	}
 	if slices.ContainsFunc(r.members, func(m *member) bool { return m.data() != "" && m.ImageVolumes != cluster.CoveredImageVolumes }) {
 		return "first add a volume for it to the workload and move the data there"
 	}

@@ -28,7 +28,7 @@ func Run(ctx context.Context, env loop.Env) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	return a.Run(ctx, env, a.follow, a.planNext,
-		state.Services, state.Instances, state.Nodes, state.Subnets, state.Secrets, state.Tenants, state.Usages, state.Volumes, state.Moves)
+		state.Services, state.Instances, state.Nodes, state.Subnets, state.Secrets, state.Tenants, state.Usages, state.Volumes, state.Moves, state.Grants)
 }
 
 // agenda says which services to plan. Losing it costs one look at each.
@@ -124,6 +124,10 @@ func (a *agenda) followNodes(r store.Reader, commit store.Commit) {
 		}
 	}
 	changed := false
+	for row := range state.Grants.Changes(commit) {
+		changed = true
+		a.addAll(state.Services.By(r, state.ByTenant, row.New.Tenant))
+	}
 	for row := range state.Nodes.Changes(commit) {
 		if state.Services.Len(r) > 0 && aspectOf(row.Old) != aspectOf(row.New) {
 			addNode(row.Key)

@@ -50,14 +50,15 @@ func Create(tx store.Tx, site state.Site, tenant string, request Request) (clust
 		return cluster.Snapshot{}, state.Conflictf("the data is on node %s, which is not connected; try again when it is back", state.NodeName(n))
 	}
 	s := cluster.Snapshot{
-		ID:      uuid.NewString(),
-		Name:    request.Name,
-		Tenant:  tenant,
-		State:   cluster.CopyPending,
-		Subject: live.Subject,
-		Node:    live.Node,
-		SizeMiB: live.SizeMiB,
-		Created: time.Now().UTC(),
+		ID:       uuid.NewString(),
+		Name:     request.Name,
+		Tenant:   tenant,
+		State:    cluster.CopyPending,
+		Subject:  live.Subject,
+		Node:     live.Node,
+		SizeMiB:  live.SizeMiB,
+		Warnings: subject.Omissions(live.Subject),
+		Created:  time.Now().UTC(),
 	}
 	if s.Name == "" {
 		noun, _, name := s.Subject.Identify()

@@ -81,11 +81,14 @@ func (s Site) template(r store.Reader, tenant string, workload cluster.Workload,
 
 // Replacement describes a copy of an instance that is to run beside it and take over. Nothing is
 // resolved again, so the copy starts from the same image, whatever has that name by now.
-// ErrConflict: the instance has a volume.
+// ErrConflict: the instance has a volume, or a grant that it cannot share.
 func (s Site) Replacement(r store.Reader, original cluster.Instance, name string) (Template, error) {
 	// a volume keeps the instance on its node, and a new volume would lack the data
 	for v := range Volumes.By(r, ByInstance, original.ID) {
 		return Template{}, fmt.Errorf("%w: its volume %s cannot be attached to two instances", cluster.ErrConflict, VolumeName(v))
+	}
+	if name := ExclusiveGrant(r, original.Tenant, original.Spec); name != "" {
+		return Template{}, Conflictf("two instances would write to grant %s", name)
 	}
 	t := Template{Instance: original, Count: 1, site: s, original: &original}
 	t.Instance.Name = name
@@ -119,11 +122,14 @@ func Admit(tx store.Tx, t Template) (cluster.Batch, error) {
 	if err := errors.Join(t.createBatch(tx, batch), PutEvent(tx, t.event(batch, workload))); err != nil {
 		return cluster.Batch{}, err
 	}
-	return batch, PackEvents(tx, func(tx store.Tx) error { return t.attachVolumes(tx, batch) })
+	if err := PackEvents(tx, func(tx store.Tx) error { return t.attachVolumes(tx, batch) }); err != nil {
+		return batch, err
+	}
+	return batch, cluster.Wrap(checkGrantsOfBatch(tx, batch), "workload %q", cmp.Or(workload, batch.Template.Name))
 }
 
-// permitted returns the tenant if it may run the instances and has their secrets and security
-// groups.
+// permitted returns the tenant if it may run the instances and has their secrets, grants and
+// security groups.
 func (t Template) permitted(r store.Reader) (cluster.Tenant, error) {
 	tenant, err := Tenants.Get(r, t.Instance.Tenant)
 	if err != nil {
@@ -143,6 +149,7 @@ func (t Template) permitted(r store.Reader) (cluster.Tenant, error) {
 			workload, cluster.ErrPermission, raised[0], tenant.Name)
 	}
 	_, err = SecretVersions(r, tenant.ID, t.Instance.Spec.Secrets)
+	err = cmp.Or(err, CheckGrants(r, tenant.ID, t.Instance.Spec))
 	return tenant, cluster.Wrap(cmp.Or(err, CheckSecurityGroups(r, tenant.ID, t.Instance.Spec.SecurityGroups)), "workload %q", workload)
 }
 

@@ -62,6 +62,9 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	case len(own) >= cluster.MaxVolumes(i.Kind):
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
+	if err := CheckGrantsOn(tx, i.Tenant, i.Spec.Grants(), "it is on", cmp.Or(v.Node, beside)); err != nil {
+		return err
+	}
 	if err := cmp.Or(checkStaysEmpty(tx, *v, i), addMounts(v, cluster.VolumeMount{Instance: i.ID, Place: place})); err != nil {
 		return err
 	}

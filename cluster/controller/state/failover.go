@@ -19,6 +19,9 @@ const (
 	OnLocalVolume  Hindrance = "local-volume"
 	OnLocalData    Hindrance = "local-data" // a root disk, or VOLUME directories
 	OnRequiredNode Hindrance = "required-node"
+	OnGrant        Hindrance = "grant" // no other node has its grants
+	// it may go on writing to a host mount, which nothing fences
+	WritesGrant Hindrance = "writes-grant"
 )
 
 // Failover says whether an instance would restart on another node, with its data, if its own died.
@@ -102,6 +105,9 @@ func (f *Failover) check(r store.Reader, i cluster.Instance) {
 			f.Hindrance, f.Instance, f.Reason = h, i.Name, fmt.Sprintf(format, arguments...)
 		}
 	}
+	if names := grantsOnlyOn(r, i, f.Group[0].Node); len(names) > 0 {
+		hinder(OnGrant, "%s uses %s, which no other node has", i.Name, GrantsTitle(names))
+	}
 	for v := range Volumes.By(r, ByInstance, i.ID) {
 		switch {
 		case Scratch(v) && (v.Image == nil || peek(r, Images, v.Image.ID).State == cluster.ImageActive):
@@ -124,6 +130,8 @@ func (f *Failover) check(r store.Reader, i cluster.Instance) {
 		hinder(NotAsked, "VM %s does not have restart: any-node", i.Name)
 	case managed && s.Spec.OnLost == cluster.WaitForLost:
 		hinder(ToldToWait, "service %s has on_lost: wait", s.Name)
+	case i.Spec.WritesHostMounts() && s.Spec.OnLost != cluster.ReplaceLost:
+		hinder(WritesGrant, "%s could go on writing to a host mount while its node is cut off", i.Name)
 	}
 }
 

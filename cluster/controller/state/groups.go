@@ -56,9 +56,10 @@ func placedMember(r store.Reader, group, self string) string {
 }
 
 // SerializeGroup makes transactions conflict that give nodes to members of groups of one tenant.
-// They write different rows, so each would see the group as it was before the other.
+// They write different rows, so each would see the group as it was before the other. An instance
+// with grants conflicts with the removal of a node from them in the same way.
 func SerializeGroup(tx store.Tx, i cluster.Instance) error {
-	if len(groupsOf(i)) == 0 && !SharesVolumes(tx, i.ID) {
+	if len(groupsOf(i)) == 0 && !SharesVolumes(tx, i.ID) && !i.Spec.UsesGrants() {
 		return nil
 	}
 	return SerializeTenant(tx, i.Tenant)

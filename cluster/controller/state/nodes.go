@@ -98,6 +98,10 @@ func StayOf(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) c
 		stay.Cause, stay.Reason = cluster.CauseMoving, "it moves with its data"
 		return stay
 	}
+	if why := WhyGrantsKeep(r, movers, i.Node); why != "" { // first, because no flag about its data helps
+		stay.Cause, stay.Reason = cluster.CauseGrant, why
+		return stay
+	}
 	for _, mover := range movers {
 		if _, waits := RestoreOf(r, mover); waits && mover.State != cluster.Pending {
 			stay.Cause, stay.Volume, stay.Reason = cluster.CauseLocalData, "", fmt.Sprintf("the data of %s is being restored on this node", mover.Name)

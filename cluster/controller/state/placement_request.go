@@ -21,6 +21,10 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		maps.Copy(labels, needs.Labels)
 		needs.Labels = labels
 	}
+	grants := i.Spec.Grants()
+	if c.Beside == "" { // it chooses the node of its group
+		grants = GrantsOfGroup(r, i)
+	}
 	return payload.PlacementRequest{
 		Instance:   i.ID,
 		Generation: i.Generation,
@@ -40,6 +44,8 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		Storage:    SharedStorage(r, i.ID),
 		Placement:  needs.Placement,
 		Workload:   i.Workload,
+		Grants:     grants,
+		GrantNodes: NodesWithGrants(r, i.Tenant, grants),
 		Features:   Needs(r, i),
 	}
 }

@@ -67,10 +67,13 @@ func RemoveService(tx store.Tx, s cluster.Service) error {
 }
 
 // CheckServiceFits refuses a service whose tenant or subnet cannot hold an instance of its current
-// revision for each of the numbers, or whose volumes cannot be used. It reserves nothing.
+// revision for each of the numbers, or whose volumes or grants cannot be used. It reserves nothing.
 func (s Site) CheckServiceFits(r store.Reader, service cluster.Service, numbers []int) error {
 	tenant, usage, err := QuotaOf(r, service.Tenant)
 	if err != nil {
+		return err
+	}
+	if err := checkServiceGrants(r, service); err != nil {
 		return err
 	}
 	each := service.Current.Spec.Requirements.Resources()

@@ -28,6 +28,7 @@ type sharingGroup struct {
 	inCeph    []cluster.Volume   // its shared file systems in Ceph
 	services  []cluster.Service
 	folded    map[string]bool // ids of instances that are still in a batch
+	editedJob string          // name of a job whose stored recipe is being replaced
 }
 
 // anchor ties a group to a node.

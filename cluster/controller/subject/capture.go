@@ -50,6 +50,9 @@ func OfInstance(r store.Reader, i cluster.Instance, include func(cluster.Volume)
 		}
 	}
 	live := describe(r, cluster.Subject{Instance: &i, Volumes: volumes}, included, hasOwnData(i))
+	if live.empty() && i.Bound && len(i.Spec.HostMounts) > 0 {
+		return live, fmt.Errorf("%w: instance %s %w outside its host mounts, which ciao never copies; back those up on the node", cluster.ErrConflict, i.Name, ErrNoData)
+	}
 	if live.empty() {
 		return live, fmt.Errorf("%w: instance %s %w: it has not started yet, or has neither volumes nor VOLUME directories", cluster.ErrConflict, i.Name, ErrNoData)
 	}
@@ -202,7 +205,7 @@ func ChooseNode(r store.Reader, feature cluster.Feature, volumes []cluster.Volum
 	for n := range state.Nodes.All(r) {
 		suits := slices.Contains(n.Roles, cluster.Compute) && slices.Contains(n.Features, feature) && state.Handles(n, volumes...)
 		for _, i := range instances {
-			suits = suits && meets(n, i.Spec) && !state.Crowded(r, i, n.ID)
+			suits = suits && meets(n, i.Spec) && !state.Crowded(r, i, n.ID) && state.LackingGrant(r, i.Tenant, state.GrantsOfGroup(r, i), n.ID) == ""
 		}
 		if !suits || n.State == cluster.NodeMissing || n.Evacuated && !ceph {
 			continue

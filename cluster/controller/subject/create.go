@@ -124,7 +124,7 @@ func CreateInstance(tx store.Tx, site state.Site, c Copy, name string) (cluster.
 	if !cluster.ValidName(b.name) {
 		return cluster.Instance{}, cluster.Restore{}, invalidName(b.name)
 	}
-	for _, step := range []func() error{c.check, b.findImage, b.addVolumes, b.addOwnData, b.adapt, b.validate} {
+	for _, step := range []func() error{c.check, b.findImage, b.addVolumes, b.addOwnData, b.adapt, b.validate, b.adaptGrants} {
 		if err := step(); err != nil {
 			return cluster.Instance{}, cluster.Restore{}, err
 		}

@@ -15,7 +15,7 @@ import (
 func CheckCanGet(r store.Reader, i cluster.Instance, d cluster.Deletion) error {
 	target := InstanceTarget(r, i)
 	_, err := target.match(FromDeletion(d))
-	return cmp.Or(FromDeletion(d).checkBeside(target.Volumes), err)
+	return cmp.Or(FromDeletion(d).checkBeside(target.Volumes), err, FromDeletion(d).CheckGrants(r, i.Spec))
 }
 
 // CheckVolumesOf refuses a deleted instance if a volume that it would get back is on another node.

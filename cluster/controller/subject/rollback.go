@@ -44,7 +44,7 @@ func Rollback(tx store.Tx, t Target, c Copy, options RollbackOptions) (cluster.R
 	if err != nil {
 		return r, err
 	}
-	r.Warnings = slices.Concat(r.Warnings, t.mixedInstants(tx, c), t.rotatedSecrets(tx, c))
+	r.Warnings = slices.Concat(r.Warnings, t.mixedInstants(tx, c), t.rotatedSecrets(tx, c), Omissions(cluster.Subject(t)))
 	return t.replace(tx, c, r, options)
 }
 

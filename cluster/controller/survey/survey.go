@@ -41,6 +41,9 @@ func (s Survey) Instance(i cluster.Instance) *cluster.Concern {
 		}
 	}
 	if c != nil && c.Cause == cluster.CauseNoNode {
+		if i.Spec.UsesGrants() {
+			c.Next.Advice = "Only the nodes of its grants can run it. Ask an operator to make one available, or to add one"
+		}
 		for v := range state.Volumes.By(s.Store, state.ByInstance, i.ID) {
 			if node := s.cordoned(v.Node); v.Stays() && node != "" {
 				c.Next.Advice = "Its volume " + state.VolumeName(v) + " is on an evacuated node. " + attention.Uncordon(node) + ", or move the volume"

@@ -10,31 +10,43 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // loss is what a node that never returns takes with it.
 type loss struct {
-	kind     cluster.DataLoss
-	backedUp time.Time
-	unsaved  []string // the data without a backup
-	inCeph   bool     // some data is
-	remedies []cluster.Remedy
+	kind         cluster.DataLoss
+	backedUp     time.Time
+	unsaved      []string // the data without a backup
+	inCeph       bool     // some data is
+	granted      bool     // an instance has host mounts, about whose storage and backups nothing is known
+	onlyHostCopy bool     // it writes to one that a single node has
+	remedies     []cluster.Remedy
 }
 
 func (l loss) String() string {
+	if l.granted {
+		return l.ofOwnData() + " That leaves out its host mounts, which ciao does not back up."
+	}
+	return l.ofOwnData()
+}
+
+func (l loss) ofOwnData() string {
 	switch {
-	case l.kind == cluster.LossAll:
+	case len(l.unsaved) > 0:
 		return "If the node never returns, this data has no backup and is lost for good: " + service.ListSome(l.unsaved, ", ") + "."
-	case l.kind == cluster.LossSinceBackup:
+	case !l.backedUp.IsZero():
 		return "If the node never returns, a restore loses the writes since the backup of " + l.backedUp.UTC().Format("2006-01-02 15:04 MST") + "."
 	case l.inCeph:
 		return "Its volumes are in Ceph, and lose no synced write."
+	case l.granted:
+		return "No volume would be lost."
 	}
 	return "It keeps no lasting data on its node."
 }
 
 // lossOf judges the volumes and the own data of instances by the backups that a recovery would use.
-func (f *Forecast) lossOf(instances []cluster.Instance, volumes []cluster.Volume) (l loss) {
+func (f *Forecast) lossOf(tenant string, spec cluster.WorkloadSpec, instances []cluster.Instance, volumes []cluster.Volume) (l loss) {
 	backups := backup.Undamaged(f.r)
 	var moves []cluster.Remedy
 	add := func(tenant, data string, included bool, c subject.Copy, err error) {
@@ -75,15 +87,25 @@ func (f *Forecast) lossOf(instances []cluster.Instance, volumes []cluster.Volume
 			moves = append(moves, f.moveOwnData(i))
 		}
 	}
+	l.addHostMounts(f.r, tenant, spec)
 	switch l.remedies = append(l.remedies, moves...); {
-	case len(l.unsaved) > 0:
-		l.kind, l.backedUp = cluster.LossAll, time.Time{}
+	case len(l.unsaved) > 0, l.onlyHostCopy:
+		l.kind = cluster.LossAll
 	case !l.backedUp.IsZero():
 		l.kind = cluster.LossSinceBackup
 	default:
 		l.kind = cluster.LossNone
 	}
 	return l
+}
+
+// addHostMounts assumes that a directory is on a node's own disk, unless several nodes have it.
+func (l *loss) addHostMounts(r store.Reader, tenant string, spec cluster.WorkloadSpec) {
+	for _, m := range spec.HostMounts {
+		if l.granted = true; !m.ReadOnly && len(state.NodesWithGrants(r, tenant, []string{m.Grant})) <= 1 {
+			l.onlyHostCopy, l.remedies = true, append(l.remedies, advise("Back up the directory of grant %s with another tool", m.Grant))
+		}
+	}
 }
 
 func (f *Forecast) backUp(tenant string) cluster.Remedy {

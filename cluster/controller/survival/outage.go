@@ -135,7 +135,7 @@ func (f *Forecast) restart(i cluster.Instance) outage {
 		return lasting("the instance of a job runs at most once")
 	case failover.Possible():
 		o.reason = "it restarts on another node"
-	case s == nil || !service.Replaces(*s, i) || failover.Hindrance == state.OnRequiredNode:
+	case s == nil || !service.Replaces(*s, i) || failover.Hindrance == state.OnRequiredNode || failover.Hindrance == state.OnGrant:
 		return f.hindered(failover, s)
 	case len(failover.Group) > 1 || slices.ContainsFunc(i.Spec.Volumes, named): // they tie a replacement to the node
 		return f.hindered(failover, s)
@@ -184,6 +184,12 @@ func (f *Forecast) hindered(failover state.Failover, s *cluster.Service) outage 
 		return lasting(reason, f.moveOwnData(culprit))
 	case h == state.OnRequiredNode:
 		return lasting(reason, advise("Select the nodes of %s by labels, instead of requirements.node or requirements.hostname", culprit.Name))
+	case h == state.OnGrant:
+		return lasting(reason, advise("If another node has the same files or device, ask an operator to add it to the grant"))
+	case h == state.WritesGrant && state.HasCephFiles(f.r, culprit.ID):
+		return lasting(reason, advise("Set restart: any-node in the workload of %s, if two copies may write to its host mounts at once", culprit.Name))
+	case h == state.WritesGrant && s != nil:
+		return lasting(reason, advise("Set on_lost: replace, if two copies may write to its host mounts at once"))
 	case h == state.ToldToWait:
 		return lasting(reason, advise("Remove on_lost: wait, unless the program must never run twice"))
 	case culprit.Kind == cluster.KindVM:
@@ -192,6 +198,8 @@ func (f *Forecast) hindered(failover state.Failover, s *cluster.Service) outage 
 		return lasting("nothing restarts it on another node", advise("Run it as a service"))
 	case i.Spec.Requirements.Together != "":
 		return lasting("requirements.together keeps it with its group", advise("Remove requirements.together, if it can run apart from that group"))
+	case i.Spec.UsesGrants() && !slices.ContainsFunc(i.Spec.Volumes, func(v cluster.VolumeSpec) bool { return !v.ReadOnly }):
+		return lasting("a service with grants waits for its node by default", advise("Set on_lost: replace, if it may run twice for a while"))
 	}
 	return lasting("a service with volumes waits for its node by default", advise("Set on_lost: replace, if it can start with empty volumes"))
 }

@@ -50,13 +50,13 @@ func (f *Forecast) Service(s cluster.Service) cluster.Survival {
 			}
 		}
 	}
-	return describe(s.Name, f.worstOutage(members), f.lossOf(members, volumes))
+	return describe(s.Name, f.worstOutage(members), f.lossOf(s.Tenant, s.Current.Spec, members, volumes))
 }
 
 // Instance returns what the death of an instance's node would cost that instance.
 func (f *Forecast) Instance(i cluster.Instance) cluster.Survival {
 	one := []cluster.Instance{i}
-	return describe(i.Name, f.worstOutage(one), f.lossOf(one, f.volumesOf(one)))
+	return describe(i.Name, f.worstOutage(one), f.lossOf(i.Tenant, i.Spec, one, f.volumesOf(one)))
 }
 
 // volumesOf returns the distinct volumes of instances, by name.
@@ -72,7 +72,10 @@ func (f *Forecast) volumesOf(instances []cluster.Instance) (volumes []cluster.Vo
 const maxRemedies = 6
 
 func describe(name string, o outage, l loss) cluster.Survival {
-	s := cluster.Survival{Name: name, Outage: o.kind, Downtime: cluster.Duration(o.downtime), Loss: l.kind, BackedUp: l.backedUp}
+	s := cluster.Survival{Name: name, Outage: o.kind, Downtime: cluster.Duration(o.downtime), Loss: l.kind}
+	if l.kind == cluster.LossSinceBackup {
+		s.BackedUp = l.backedUp
+	}
 	switch o.kind {
 	case cluster.OutageNone:
 		s.Summary = "No outage: " + o.reason + "."

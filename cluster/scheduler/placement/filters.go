@@ -69,6 +69,9 @@ var filters = [...]filter{
 	{name: "labels", words: "without the wanted labels", lasting: true, passes: func(c *candidate) bool {
 		return len(c.request.Labels) == 0 || cluster.Labelled(c.labels, c.request.Labels)
 	}},
+	{name: "grants", words: "without its grants", lasting: true, passes: func(c *candidate) bool {
+		return len(c.request.Grants) == 0 || slices.Contains(c.request.GrantNodes, c.id)
+	}},
 	{name: "connected", words: "not connected", passes: func(c *candidate) bool {
 		return c.state != cluster.NodeMissing
 	}},
@@ -110,7 +113,7 @@ var filters = [...]filter{
 
 // The last filters compare amounts. They have no function of their own: see lacking.
 const (
-	memoryFilter = 14 + iota
+	memoryFilter = 15 + iota
 	cpuFilter
 	diskFilter
 )

@@ -27,7 +27,7 @@ const maxClasses = 64
 // request that names nodes or depends on other instances.
 func (m *memo) class(r *payload.PlacementRequest, count int) uint64 {
 	m.nodes = append(m.nodes, make([]memoized, count-len(m.nodes))...)
-	if r.Node != "" || r.Hostname != "" || r.Beside != "" || r.Together != "" || r.Spread != "" || len(r.Avoid) > 0 {
+	if r.Node != "" || r.Hostname != "" || r.Beside != "" || r.Together != "" || r.Spread != "" || len(r.Avoid) > 0 || len(r.Grants) > 0 {
 		return 0
 	}
 	hash := maphash.Comparable(seed, [...]string{string(r.Role), string(r.Kind), string(r.Storage)}) + hashLabels(r.Labels)

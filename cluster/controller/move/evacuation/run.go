@@ -29,7 +29,7 @@ func Run(ctx context.Context, env loop.Env) error {
 				idle()
 			}
 			return round(ctx, env)
-		}, state.Nodes, state.Instances, state.Volumes, state.Snapshots, state.Services, state.Moves)
+		}, state.Nodes, state.Instances, state.Volumes, state.Snapshots, state.Services, state.Moves, state.Grants)
 	}, state.Nodes)
 }
 
