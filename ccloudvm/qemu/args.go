@@ -95,6 +95,9 @@ func (a *args) add(words ...string) { a.list = append(a.list, words...) }
 
 func (a *args) base(m Machine) {
 	accel, cpu := m.Accelerator.options(m.VCPUs, m.MemoryMiB)
+	if m.Processor != nil && m.arch().PC {
+		cpu = a.processor(*m.Processor)
+	}
 	machine := cmp.Or(m.Type, m.arch().Machine) + "," + m.arch().MachineOptions
 	if m.Boot.UEFI != nil {
 		machine += ",pflash0=" + codeNode + ",pflash1=" + VariablesNode
@@ -280,6 +283,9 @@ func (a *args) blockdev(node map[string]any) {
 func (a *args) nic(i int, n NIC) {
 	id := "net" + strconv.Itoa(i)
 	backend := "tap,id=" + id + ",fd=" + strconv.Itoa(n.TapFD)
+	if n.VhostFD != 0 {
+		backend += ",vhost=on,vhostfd=" + strconv.Itoa(n.VhostFD)
+	}
 	if n.User != nil {
 		backend = "user,id=" + id + n.User.options()
 	}
@@ -289,6 +295,9 @@ func (a *args) nic(i int, n NIC) {
 	device := "virtio-net-pci,netdev=" + id
 	if n.MAC != "" {
 		device += ",mac=" + n.MAC
+	}
+	if n.NoQueueReset {
+		device += ",queue_reset=off"
 	}
 	// No option ROM: network boot is never tried.
 	a.add("-netdev", backend, "-device", device+",romfile=")

@@ -3,7 +3,9 @@ package qemu
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 )
 
 // Host is what a QEMU can offer a guest.
@@ -15,6 +17,7 @@ type Host struct {
 	CPU      string   `json:"cpu"`
 	Features []string `json:"features"`
 
+	Vendor  string   `json:"-"` // of an x86 CPU
 	Lacking []string `json:"-"` // features that QEMU knows, and the CPU does not have
 	Types   []string `json:"-"` // of machines
 }
@@ -28,6 +31,9 @@ type Hardware struct {
 	Ports     map[string]int `json:"ports"`      // of removable disks, by their IDs
 	Devices   []string       `json:"devices"`    // on the root bus: addresses and PCI ids, in order
 	CodeBytes int64          `json:"code_bytes"` // of the UEFI firmware; 0 without it
+
+	Processor    *Processor `json:"processor,omitempty"`
+	NoQueueReset bool       `json:"no_queue_reset,omitempty"` // of the first [NIC]
 }
 
 // paddingKiB is the unit to which QEMU rounds the size of memory.
@@ -56,27 +62,35 @@ func (m *Monitor) Host(ctx context.Context) (Host, error) {
 		host.Types = append(host.Types, one.Name)
 	}
 	// On KVM the model max is the same as host.
-	var expanded struct {
-		Model struct{ Props map[string]any }
+	cpu, err := m.expand(ctx, "max")
+	host.Features, host.Lacking = cpu.features(true), cpu.features(false)
+	if vendor, x86 := cpu["vendor"].(string); x86 {
+		host.Vendor, host.CPU = vendor, fmt.Sprintf("%s family %v model %v", vendor, cpu["family"], cpu["model"])
+	} else if id, err := os.ReadFile(armIdentity); err == nil {
+		host.CPU = "MIDR " + strings.TrimSpace(string(id))
 	}
-	err := m.Execute(ctx, "query-cpu-model-expansion", map[string]any{"type": "static", "model": map[string]any{"name": "max"}}, &expanded)
-	cpu := expanded.Model.Props
-	host.CPU = fmt.Sprintf("%v family %v model %v", cpu["vendor"], cpu["family"], cpu["model"])
-	for name, value := range cpu {
-		switch value {
-		case true:
-			host.Features = append(host.Features, name)
-		case false:
-			host.Lacking = append(host.Lacking, name)
-		}
-	}
-	slices.Sort(host.Features)
 	return host, err
+}
+
+// armIdentity has the implementer, part and revision of an arm64 CPU, which QEMU does not report.
+const armIdentity = "/sys/devices/system/cpu/cpu0/regs/identification/midr_el1"
+
+// AtLeast reports whether QEMU has that version or a newer one.
+func (h Host) AtLeast(major, minor int) bool {
+	return h.Major > major || h.Major == major && h.Minor >= minor
 }
 
 // Hardware describes the running machine.
 func (m *Monitor) Hardware(ctx context.Context) (h Hardware, err error) {
 	if h.Host, err = m.Host(ctx); err != nil {
+		return h, err
+	}
+	processor, err := m.Processor(ctx, h.Host)
+	if err != nil {
+		return h, err
+	}
+	h.Processor = &processor
+	if h.NoQueueReset, err = m.noQueueReset(ctx); err != nil {
 		return h, err
 	}
 	if h.Type, err = m.MachineType(ctx); err != nil {
@@ -107,6 +121,19 @@ func (m *Monitor) Hardware(ctx context.Context) (h Hardware, err error) {
 		}
 	}
 	return h, err
+}
+
+func (m *Monitor) noQueueReset(ctx context.Context) (bool, error) {
+	const anonymous = peripherals + "-anon"
+	var devices []struct{ Name, Type string }
+	err := m.Execute(ctx, "qom-list", map[string]any{"path": anonymous}, &devices)
+	for _, d := range devices {
+		if d.Type == "child<virtio-net-pci>" {
+			nic, err := m.properties(ctx, anonymous+"/"+d.Name, []string{"queue_reset"})
+			return nic["queue_reset"] == "false", err
+		}
+	}
+	return false, err
 }
 
 // RootDevices returns [Hardware.Devices].

@@ -18,6 +18,10 @@ type Machine struct {
 	// Accelerator comes from [Prober.Choose]. It also decides the architecture.
 	Accelerator Accelerator
 
+	// Processor, from [Processor.On], recreates the CPU of a migrating guest. It is ignored on
+	// arm64, where QEMU cannot hide most features.
+	Processor *Processor
+
 	VCPUs     int // at least 1
 	MemoryMiB int // at least 16
 
@@ -182,6 +186,11 @@ type NIC struct {
 	// descriptor number of an open tap device in the QEMU process (see [Launch.Files]); 0 means
 	// none
 	TapFD int
+	// VhostFD, unless 0, is an open /dev/vhost-net, with which the kernel serves the tap.
+	VhostFD int
+	// NoQueueReset withholds VIRTIO_F_RING_RESET, which QEMU offers and the vhost-net of older
+	// kernels does not. A guest that uses it could not migrate to those. It needs QEMU 7.2.
+	NoQueueReset bool
 }
 
 // UserNet is QEMU's built-in user-mode network: the guest is 10.0.2.15, the host 10.0.2.2, the name

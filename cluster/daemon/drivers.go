@@ -114,7 +114,7 @@ func (n node) processes() (driver.Driver, part, error) {
 func (n node) machines() (driver.Driver, part, error) {
 	made, err := vm.New(vm.Config{
 		Mark:      network.NodeNamespace(n.Config.Name, n.id),
-		Instances: launcher.InstancesDirectory(n.Config.Launcher.Directory), Taps: n.taps, Tun: n.tun,
+		Instances: launcher.InstancesDirectory(n.Config.Launcher.Directory), Taps: n.taps, Tun: n.tun, CPUModel: n.Config.Launcher.CPUModel,
 		Cache: n.Config.Launcher.Directory, TimeScale: n.Config.TimeScale, Logger: n.logger,
 	})
 	if err != nil {

@@ -20,7 +20,7 @@ type Migrator interface {
 	Blueprint(ctx context.Context, id string) (json.RawMessage, error)
 
 	// CheckBlueprint fails with cluster.CauseNotLive unless this node can continue such an
-	// instance.
+	// instance. With a nil blueprint, it checks that the node can boot one.
 	CheckBlueprint(ctx context.Context, blueprint json.RawMessage) error
 
 	// Emigrate sends an instance, running or not, and returns when the target has everything. The

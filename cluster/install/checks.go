@@ -13,6 +13,8 @@ import (
 	engine "github.com/docker/docker/client"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/driver/vm"
 	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/packages"
 )
@@ -49,6 +51,23 @@ func (m Machine) check(ctx context.Context, ports ...int) error {
 		problems = append(problems, portFree(port))
 	}
 	return errors.Join(problems...)
+}
+
+// checkCPUModel refuses a misspelt launcher.cpu_model before other machines copy it.
+func checkCPUModel(ctx context.Context, settings config.Cluster) error {
+	if settings.Launcher.CPUModel == "" {
+		return nil
+	}
+	machines, err := vm.New(vm.Config{
+		Instances: settings.Launcher.Directory, Mark: settings.Name, Taps: NoTaps{},
+		CPUModel: settings.Launcher.CPUModel, TimeScale: settings.TimeScale,
+	})
+	if errors.Is(err, cluster.ErrNotFound) { // without QEMU, only the other nodes can tell
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return machines.CheckCPUModel(ctx)
 }
 
 // Of the Docker Engine: how long it may take to answer, and the interface of the oldest one that

@@ -376,3 +376,15 @@ func TestJoinClosesRangesAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestJoinCopiesTheCPUModelIfTheClusterHasOne(t *testing.T) {
+	m := newMachine(t, apiservertest.New(t))
+	member := m.joins()
+	for _, step := range []struct{ cluster, node string }{{"EPYC", "EPYC"}, {"", "EPYC"}, {"host", "host"}} {
+		member.Settings.Launcher.CPUModel = step.cluster
+		require.NoError(t, member.Save(m.clusterFile(), underlay))
+		if c, err := config.Load(m.clusterFile()); err != nil || c.Launcher.CPUModel != step.node {
+			t.Errorf("launcher.cpu_model is %q, want %q: %v", c.Launcher.CPUModel, step.node, err)
+		}
+	}
+}

@@ -74,6 +74,9 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 	}
 	defer unlock()
 	had, _ := config.Load(m.ClusterFile()) // a new machine has none
+	if err := checkCPUModel(ctx, had); err != nil {
+		return "", token, err
+	}
 	if err := m.verifyPublicAddress(ctx, had, first.PublicAddress); err != nil {
 		return "", token, err
 	}

@@ -7,6 +7,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
+// driverPackages are in the image that the tests of Ceph and of vhost-net share.
+var driverPackages = []string{"ceph-common", "ceph-mon", "ceph-osd", "qemu-block-extra", "qemu-system-x86", "qemu-utils"}
+
 // TestSystemCephDebian12 tests file systems in Ceph with the kernel's RBD driver, and their online
 // growth with both mappers. The host may have neither that driver nor CAP_SYS_RESOURCE.
 func TestSystemCephDebian12(t *testing.T) {
@@ -17,7 +20,7 @@ func TestSystemCephDebian12(t *testing.T) {
 	directory := sharedDirectory(t)
 	compileTests(t, directory, tested)
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{
-		Suite: suite, Packages: []string{"ceph-common", "ceph-mon", "ceph-osd", "qemu-block-extra", "qemu-system-x86", "qemu-utils"},
+		Suite: suite, Packages: driverPackages,
 		MemoryMiB: 3072, Change: sharing(directory, suite),
 	}), t: t}
 	m.run("the kernel has RBD", "uname -r && sudo modprobe rbd && test -e /sys/bus/rbd/add")

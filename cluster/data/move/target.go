@@ -173,7 +173,7 @@ func (t *target) accept(ctx context.Context) error {
 		if t.migrator() == nil {
 			return fmt.Errorf("%w: %s cannot receive VMs; choose another node", cluster.ErrNoCapacity, t.host.Name())
 		}
-		if one.Blueprint != nil {
+		if one.Blueprint != nil || one.Running {
 			if err := t.migrator().CheckBlueprint(ctx, one.Blueprint); err != nil {
 				return err
 			}

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // blueprint is a machine as it runs. Its workload may have been resized since it started.
@@ -64,35 +64,23 @@ func parseBlueprint(encoded json.RawMessage) (b blueprint, err error) {
 
 // CheckBlueprint implements driver.Migrator.
 func (d *Driver) CheckBlueprint(ctx context.Context, encoded json.RawMessage) error {
+	if encoded == nil {
+		return driver.Classify(d.checkBoot(ctx))
+	}
 	b, err := parseBlueprint(encoded)
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = d.offering(ctx, d.canContinue(b))
 	}
-	// Only a refusal needs a fresh description. If QEMU has changed for the worse, it refuses the
-	// machine itself, before the guest pauses.
-	if known := d.host.Load(); known != nil && b.fits(*known, codeBytes()) == nil {
-		return nil
-	}
-	accelerator, err := d.choose(ctx)
-	if err != nil {
-		return err
-	}
-	h, err := d.startHelper(ctx, accelerator.Kind, nil)
-	if err != nil {
-		return driver.Classify(err)
-	}
-	defer h.end()
-	host, err := h.Host(ctx)
-	if err != nil {
-		return driver.Classify(cluster.Wrap(err, "describe the node's QEMU"))
-	}
-	d.host.Store(&host)
-	return b.fits(host, codeBytes())
+	return driver.Classify(err)
+}
+
+func (d *Driver) canContinue(b blueprint) func(offer) error {
+	return func(o offer) error { return b.fits(o, d.arch, codeBytes(d.arch)) }
 }
 
 // codeBytes is the size of this node's UEFI firmware; 0 if it has none.
-func codeBytes() int64 {
-	parts, _ := findUEFI()
+func codeBytes(a arch.Arch) int64 {
+	parts, _ := a.FindUEFI()
 	info, err := os.Stat(parts.Code)
 	if err != nil {
 		return 0
@@ -100,22 +88,48 @@ func codeBytes() int64 {
 	return info.Size()
 }
 
-// fits returns why a host cannot continue the machine.
-func (b blueprint) fits(host qemu.Host, codeBytes int64) error {
-	lacking := slices.DeleteFunc(slices.Clone(b.Features), func(name string) bool { return !slices.Contains(host.Lacking, name) })
+// fits returns why a node cannot continue the machine.
+func (b blueprint) fits(o offer, a arch.Arch, codeBytes int64) error {
+	// A guest with a pinned CPU uses nothing that is newer than its machine type.
+	pinned := b.Processor != nil && a.PC
 	switch {
-	case b.Accelerator != host.Accelerator:
-		return notLive("it runs on the accelerator %s, and the target uses %s", b.Accelerator, host.Accelerator)
-	case slices.Compare([]int{host.Major, host.Minor}, []int{b.Major, b.Minor}) < 0:
-		return notLive("it runs in QEMU %d.%d, and the target has only %d.%d", b.Major, b.Minor, host.Major, host.Minor)
-	case !slices.Contains(host.Types, b.Type):
-		return notLive("the target's QEMU does not have its machine type %s", b.Type)
-	case b.Accelerator == qemu.KVM && b.CPU != host.CPU:
-		return notLive("its CPU is %s, and the target's is %s", b.CPU, host.CPU)
-	case b.Accelerator == qemu.KVM && len(lacking) > 0:
-		return notLive("the target's CPU lacks the features %s", strings.Join(lacking, ", "))
+	case b.Accelerator != o.Accelerator:
+		return notLive("it runs on the accelerator %s, and the target uses %s", b.Accelerator, o.Accelerator)
+	case !pinned && !o.AtLeast(b.Major, b.Minor):
+		return notLive("it runs in QEMU %d.%d, and the target has only %d.%d", b.Major, b.Minor, o.Major, o.Minor)
+	case !slices.Contains(o.Types, b.Type):
+		return notLive("the target's QEMU %d.%d does not have its machine type %s", o.Major, o.Minor, b.Type)
 	case b.CodeBytes != 0 && b.CodeBytes != codeBytes:
-		return notLive("the target has no UEFI firmware of the same size (package ovmf)")
+		return notLive("the target has no UEFI firmware of the same size (package %s)", a.UEFIPackage.Apt)
+	}
+	return b.fitsCPU(o, a)
+}
+
+func (b blueprint) fitsCPU(o offer, a arch.Arch) error {
+	kvm, p := b.Accelerator == qemu.KVM, b.Processor
+	if p == nil { // an older launcher describes only its host
+		if !kvm {
+			return nil
+		}
+		p = &qemu.Processor{Model: "host", Features: b.Features}
+	}
+	switch vendor, missing := p.Properties["vendor"], o.Missing(p.Features); {
+	case kvm && vendor != "" && vendor != o.Vendor: // no model hides how the vendors differ
+		return notLive("its CPU is from %s, and the target's is from %s", vendor, o.Vendor)
+	case kvm && (p.Model == "host" || p.Model == "max") && b.CPU != o.CPU:
+		return unequalCPU(a, "its CPU is %s, and the target's is %s", b.CPU, o.CPU)
+	case !slices.Contains(o.models, p.Model):
+		return unequalCPU(a, "the target's QEMU does not have its CPU model %s", p.Model)
+	case len(missing) > 0:
+		return unequalCPU(a, "the target's CPU lacks the features %s", firstFew(missing))
 	}
 	return nil
+}
+
+// unequalCPU is a refusal that a common CPU model would have avoided.
+func unequalCPU(a arch.Arch, format string, args ...any) error {
+	if !a.PC {
+		return notLive(format, args...)
+	}
+	return fmt.Errorf("%w, and for later moves set launcher.cpu_model in the cluster file to a model that all nodes have", notLive(format, args...))
 }

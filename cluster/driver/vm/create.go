@@ -10,12 +10,15 @@ import (
 	"syscall"
 
 	"github.com/ciaocloud/ciao/ccloudvm/image"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
+
+// minARMMemoryMiB is what the firmware needs to load a kernel. With less, it waits in its shell.
+const minARMMemoryMiB = 256
 
 // Create implements driver.Driver. It makes the machine's disk and seed.
 func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
@@ -31,6 +34,9 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	}
 	if instance.Spec.Privileged {
 		return fmt.Errorf("%w: a virtual machine cannot be privileged", cluster.ErrPermission)
+	}
+	if !d.arch.PC && instance.Spec.Requirements.MemoryMiB < minARMMemoryMiB {
+		return fmt.Errorf("%w: on %s it boots by UEFI, which needs more memory; set requirements.memory_mib to at least %d", cluster.ErrInvalid, d.arch.Name, minARMMemoryMiB)
 	}
 	c := d.carrier(instance.ID)
 	before, err := c.describe()
@@ -51,7 +57,7 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 			return err
 		}
 	}
-	described := describe(instance)
+	described := d.describe(instance)
 	described.Base = before.Base
 	if err := reachable(instance.Volumes); err != nil {
 		return err
@@ -64,7 +70,7 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 			return err
 		}
 	}
-	if err := makeVariables(c, instance.Spec.Firmware); err != nil {
+	if err := makeVariables(c, described.Firmware); err != nil {
 		return err
 	}
 	configured, err := configure(seedOf(instance), instance.Spec)
@@ -137,7 +143,7 @@ func makeVariables(c carrier, firmware cluster.Firmware) error {
 	if firmware != cluster.UEFI || c.Has(varsFile) {
 		return nil
 	}
-	parts, err := findUEFI()
+	parts, err := findUEFI(c.arch)
 	if err != nil {
 		return err
 	}
@@ -148,18 +154,16 @@ func makeVariables(c carrier, firmware cluster.Firmware) error {
 	return statefile.Write(c.File(varsFile), template, false)
 }
 
-// findUEFI looks where distributions install the firmware OVMF.
-func findUEFI() (qemu.UEFI, error) {
-	for _, parts := range []qemu.UEFI{
-		{Code: "/usr/share/OVMF/OVMF_CODE_4M.fd", Vars: "/usr/share/OVMF/OVMF_VARS_4M.fd"},
-		{Code: "/usr/share/OVMF/OVMF_CODE.fd", Vars: "/usr/share/OVMF/OVMF_VARS.fd"},
-		{Code: "/usr/share/edk2/x64/OVMF_CODE.4m.fd", Vars: "/usr/share/edk2/x64/OVMF_VARS.4m.fd"},
-	} {
-		if _, err := os.Stat(parts.Code); err == nil {
-			return parts, nil
-		}
+func findUEFI(a arch.Arch) (arch.Firmware, error) {
+	parts, found := a.FindUEFI()
+	if found {
+		return parts, nil
 	}
-	return qemu.UEFI{}, fmt.Errorf("%w: this node has no UEFI firmware; install the package ovmf there, or use firmware bios", cluster.ErrConflict)
+	remedy := "install the package " + a.UEFIPackage.Apt + " there"
+	if a.PC {
+		remedy += ", or use firmware bios"
+	}
+	return parts, fmt.Errorf("%w: this node has no UEFI firmware; %s", cluster.ErrConflict, remedy)
 }
 
 func seedOf(instance driver.Instance) seed.Seed {

@@ -267,7 +267,10 @@ func (e *emigrant) prepareTarget(ctx context.Context) (qemu.Hardware, error) {
 	if r.Seed, err = os.ReadFile(e.carrier.File(seedFile)); err != nil {
 		return b.Hardware, err
 	}
-	return b.Hardware, e.announce(ctx, r, e.mirrored)
+	if err = e.announce(ctx, r, e.mirrored); err == nil && !e.remote.pinsCPU.Load() {
+		err = fmt.Errorf("%w, or upgrade ciao on the target", notLive("the target's older version of ciao could change its CPU"))
+	}
+	return b.Hardware, err
 }
 
 // whileMirroring calls wait, and cancels it if a mirror fails or stalls.

@@ -36,7 +36,7 @@ func (e *emigrant) migrate(ctx context.Context, hardware qemu.Hardware) error {
 	if err := e.record.set(migrating); err != nil {
 		return err
 	}
-	err := e.driver.allowStreams(e.carrier, qemu.Accelerator{Kind: hardware.Accelerator}, e.described, len(e.mirrored)+1)
+	err := e.driver.allowStreams(e.carrier, qemu.Accelerator{Kind: hardware.Accelerator, Arch: e.driver.arch.Name}, e.described, len(e.mirrored)+1)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,10 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
+
+var pc = carrier{arch: arch.Of(arch.AMD64)}
 
 func TestEnding(t *testing.T) {
 	const killed = "qemu-system-x86_64: terminating on signal 15 from pid 1 (/sbin/init)"
@@ -27,7 +30,7 @@ func TestEnding(t *testing.T) {
 		"the guest panicked":                    {shim.State{Code: code(1)}, "Kernel panic", false},
 	} {
 		var status driver.Status
-		if ending(&status, test.state, test.last); status.Interrupted != test.interrupted || status.Reason == "" {
+		if pc.ending(&status, test.state, test.last); status.Interrupted != test.interrupted || status.Reason == "" {
 			t.Errorf("%s: %+v", name, status)
 		}
 	}
@@ -37,7 +40,7 @@ func TestEnding(t *testing.T) {
 func TestErrorWithHint(t *testing.T) {
 	var status driver.Status
 	failed := 1
-	ending(&status, shim.State{Code: &failed}, "booting\nqemu-system-x86_64: Failed to get lock\nIs another process using it?")
+	pc.ending(&status, shim.State{Code: &failed}, "booting\nqemu-system-x86_64: Failed to get lock\nIs another process using it?")
 	if want := "QEMU failed: Failed to get lock; Is another process using it?"; status.Reason != want {
 		t.Errorf("reason %q, want %q", status.Reason, want)
 	}

@@ -52,7 +52,7 @@ func (d *Driver) startHelper(ctx context.Context, accelerator qemu.Kind, disks [
 		return nil, errors.Join(err, conn.Close())
 	}
 	// Changing the user clears the signal that child.Tie has asked for.
-	line := slices.Concat(as(UserOf(rand.Text()), accelerator), []string{"--pdeathsig=KILL", qemu.Binary}, described.Args())
+	line := slices.Concat(as(UserOf(rand.Text()), accelerator), []string{"--pdeathsig=KILL", d.arch.QEMU}, described.Args())
 	life, kill := context.WithCancel(context.WithoutCancel(ctx))
 	command := exec.CommandContext(life, line[0], line[1:]...)
 	var said firstBytes

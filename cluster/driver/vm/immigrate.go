@@ -130,7 +130,7 @@ func (m *immigrant) serve(ctx context.Context) error {
 			} else if err != nil {
 				return cmp.Or(context.Cause(ctx), err)
 			}
-			if err := json.NewEncoder(m.control).Encode(answer{}); err != nil {
+			if err := json.NewEncoder(m.control).Encode(answer{PinsCPU: true}); err != nil {
 				return interrupted("%w: %w", errSourceGone, err)
 			}
 			if r.Step == stepEnd {

@@ -23,7 +23,7 @@ const (
 	// arrivingFile becomes machineFile when the guest has arrived. Until then it does not exist.
 	arrivingFile = machineFile + ".arriving"
 
-	maxVariablesBytes = 16 << 20 // QEMU maps at most 8 MiB of firmware by default
+	maxVariablesBytes = 64 << 20 // the size of a flash device on arm64; those of x86 are smaller
 )
 
 // claim makes an empty carrier for the guest, and directs its own disks there.
@@ -70,7 +70,7 @@ func (m *immigrant) admit(ctx context.Context, r request) error {
 	if err != nil {
 		return err
 	}
-	described := describe(m.Instance)
+	described := m.driver.describe(m.Instance)
 	described.VCPUs, described.MemoryMiB, described.Base, described.GuestAgent = b.VCPUs, b.MemoryMiB, b.Base, b.GuestAgent
 	if !reflect.DeepEqual(b, now) || !described.hasPorts(b.Ports) {
 		return interrupted("the instance was restarted, or a volume was attached or detached, during the move")
@@ -90,11 +90,24 @@ func (m *immigrant) admit(ctx context.Context, r request) error {
 	if err := m.spawn(ctx, m.staged(described), b); err != nil {
 		return err
 	}
-	devices, err := m.monitor.RootDevices(ctx)
-	if err == nil && !slices.Equal(devices, b.Devices) {
+	return m.verify(ctx, b)
+}
+
+// verify refuses a new QEMU in which the guest would see other hardware.
+func (m *immigrant) verify(ctx context.Context, b blueprint) error {
+	made, err := m.monitor.Hardware(ctx)
+	switch {
+	case err != nil:
+		return err
+	case !slices.Equal(made.Devices, b.Devices):
 		return notLive("another version of ciao has started it with different devices")
+	case b.Processor == nil:
+		return nil
 	}
-	return err
+	if changed := b.Processor.Differences(*made.Processor); len(changed) > 0 {
+		return unequalCPU(m.driver.arch, "its CPU on the target would differ in %s", firstFew(changed))
+	}
+	return nil
 }
 
 // hasPorts reports whether the disks in a running machine's ports are the described ones.
@@ -132,6 +145,13 @@ func (m *immigrant) spawn(ctx context.Context, described description, b blueprin
 	if err != nil {
 		return err
 	}
+	offered, err := d.examine(ctx, accelerator.Kind) // afresh: an upgrade of QEMU adds features
+	if err != nil {
+		return err
+	}
+	if err := d.canContinue(b)(offered); err != nil {
+		return err
+	}
 	turn, err := c.Take(ctx)
 	if err != nil || turn == nil {
 		return cmp.Or(err, fmt.Errorf("%w: the instance is running on the target", cluster.ErrConflict))
@@ -141,6 +161,10 @@ func (m *immigrant) spawn(ctx context.Context, described description, b blueprin
 	err = d.spawn(ctx, c, described, accelerator, turn, func(machine *qemu.Machine) {
 		machine.Incoming, machine.Type, machine.Padded = true, b.Type, b.Padded
 		machine.VCPUs, machine.DiskPorts, machine.Ports = description{VCPUs: b.VCPUs}.threads(), b.DiskPorts, b.Ports
+		if b.Processor != nil {
+			machine.Processor = b.Processor.On(offered.Host)
+		}
+		setNoQueueReset(machine, b.NoQueueReset && offered.AtLeast(7, 2))
 	})
 	if err != nil {
 		return err

@@ -61,10 +61,19 @@ func (d *Driver) start(ctx context.Context, c carrier, confirm func(context.Cont
 		return err
 	}
 	defer turn.Close()
+	offered, err := d.offerForBoot(ctx)
+	if err != nil {
+		return err
+	}
+	accelerator.CPU = offered.cpu
 	if err := c.growRoot(ctx, described); err != nil { // the disk may be restored, or from an older generation
 		return err
 	}
-	if err := d.spawn(ctx, c, described, accelerator, turn, func(m *qemu.Machine) { m.Paused = confirm != nil }); err != nil {
+	err = d.spawn(ctx, c, described, accelerator, turn, func(m *qemu.Machine) {
+		m.Paused = confirm != nil
+		setNoQueueReset(m, offered.AtLeast(7, 2))
+	})
+	if err != nil {
 		return err
 	}
 	d.Changed(c.ID)
@@ -114,6 +123,7 @@ func (d *Driver) spawn(ctx context.Context, c carrier, described description, ac
 		return err
 	}
 	adjust(&machine)
+	d.useVhost(&machine, &h)
 	home, err := cgroup.Home(ctx, d.config.Mark)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
@@ -54,11 +55,13 @@ type request struct {
 	Round int `json:"round,omitempty"`
 }
 
-// answer is empty if a request has succeeded. The target may report a failure at any time.
+// answer has no Failure if a request has succeeded. The target may report one at any time.
 type answer struct {
 	Failure string        `json:"failure,omitempty"`
 	Cause   cluster.Cause `json:"cause,omitempty"`
 	Full    bool          `json:"full,omitempty"`
+	// An older target ignores the blueprint's processor, and would give the guest its own.
+	PinsCPU bool `json:"pins_cpu,omitempty"`
 }
 
 func (a answer) err() error {
@@ -96,6 +99,7 @@ type sender struct {
 	answered chan struct{}
 	ended    chan struct{} // closed with the control stream
 	refusal  error         // the target's own failure; valid after ended
+	pinsCPU  atomic.Bool   // from the last answer
 
 	moved time.Time // when the mirrors last made progress, or had nothing to do
 	done  int64
@@ -115,6 +119,7 @@ func (s *sender) listen(fail func(error)) {
 			fail(s.refusal)
 			return
 		}
+		s.pinsCPU.Store(next.PinsCPU)
 		select {
 		case s.answered <- struct{}{}:
 		default: // nothing was asked

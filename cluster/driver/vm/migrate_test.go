@@ -471,30 +471,6 @@ func testMigrationInCeph(t *testing.T, servers cephtest.Cluster, disks *ceph.Dri
 	}
 }
 
-func TestBlueprintFits(t *testing.T) {
-	source := blueprint{Hardware: qemu.Hardware{
-		Host: qemu.Host{Major: 8, Minor: 2, Accelerator: qemu.KVM, CPU: "AuthenticAMD family 25 model 1", Features: []string{"avx2", "sse2"}},
-		Type: "pc-q35-7.2", CodeBytes: 4,
-	}}
-	for words, change := range map[string]func(*qemu.Host, *int64){
-		"":                   func(h *qemu.Host, _ *int64) { h.Major, h.Minor, h.Lacking = 10, 0, []string{"avx512f"} },
-		"uses tcg":           func(h *qemu.Host, _ *int64) { h.Accelerator = qemu.TCG },
-		"only 8.1":           func(h *qemu.Host, _ *int64) { h.Minor = 1 },
-		"type pc-q35-7.2":    func(h *qemu.Host, _ *int64) { h.Types = nil },
-		"is GenuineIntel":    func(h *qemu.Host, _ *int64) { h.CPU = "GenuineIntel family 6 model 85" },
-		"the features avx2;": func(h *qemu.Host, _ *int64) { h.Lacking = []string{"avx2"} },
-		"UEFI":               func(_ *qemu.Host, code *int64) { *code = 2 },
-	} {
-		host, code := source.Host, source.CodeBytes
-		host.Types = []string{source.Type}
-		change(&host, &code)
-		err := source.fits(host, code)
-		if (err == nil) != (words == "") || err != nil && (cluster.CauseOf(err) != cluster.CauseNotLive || !strings.Contains(err.Error(), words)) {
-			t.Errorf("%v, want %q", err, words)
-		}
-	}
-}
-
 func TestDowntimeGrowsUntilTheMigrationGivesUp(t *testing.T) {
 	const maxPause = 30 * time.Second
 	var allowed []time.Duration

@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 const (
@@ -87,7 +88,7 @@ func (c carrier) open(described description, accelerator qemu.Accelerator, tap *
 	}
 	m.Seed = file(seedFile, os.O_RDONLY)
 	if described.Firmware == cluster.UEFI {
-		parts, err := findUEFI()
+		parts, err := findUEFI(c.arch)
 		errs = append(errs, err)
 		m.Boot.UEFI = &qemu.UEFI{Code: parts.Code, Vars: file(varsFile, os.O_RDWR)}
 	}
@@ -155,12 +156,16 @@ const (
 	pageTableShare  = 128
 	clientMemoryMiB = 128
 	clientPids      = 64
+	armFlashMiB     = 2 * 64 // UEFI's code and variables
 )
 
 // limits are those of QEMU's control group.
 func limits(accelerator qemu.Accelerator, described description) cgroup.Limits {
 	overhead := int64(accelerator.OverheadMiB(int(described.MemoryMiB)))
 	overhead += described.MemoryMiB/pageTableShare + int64(described.threads())*vcpuMemoryMiB
+	if !arch.Of(accelerator.Arch).PC {
+		overhead += armFlashMiB
+	}
 	limits := cgroup.Limits{CPU: described.VCPUs, MemoryMiB: described.MemoryMiB + ownMemoryMiB + overhead, Pids: described.Pids}
 	for _, v := range described.Volumes {
 		if v.Place.RBD != (storage.RBD{}) {
@@ -177,7 +182,7 @@ func (c carrier) command(m qemu.Machine, join []string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrInvalid, err)
 	}
-	binary, err := exec.LookPath(qemu.Binary)
+	binary, err := exec.LookPath(c.arch.QEMU)
 	if err != nil {
 		return nil, fmt.Errorf("%w: QEMU is not installed on this node: %w", cluster.ErrUnavailable, err)
 	}

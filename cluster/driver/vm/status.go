@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -28,7 +29,10 @@ import (
 //	qmp, attend, console, agent  sockets of the QEMU that was started last
 //
 // It also has the files of QEMU's shim.
-type carrier struct{ shim.Carrier }
+type carrier struct {
+	shim.Carrier
+	arch arch.Arch
+}
 
 // description is machine.json.
 type description struct {
@@ -50,7 +54,10 @@ type description struct {
 	GuestAgent bool `json:"guest_agent,omitempty"` // the machine has a port for the guest agent
 }
 
-func describe(instance driver.Instance) description {
+func (d *Driver) describe(instance driver.Instance) description {
+	if !d.arch.PC { // it has no BIOS
+		instance.Spec.Firmware = cluster.UEFI
+	}
 	return description{
 		Generation: instance.Generation, Tenant: instance.Tenant, Name: instance.Name, VCPUs: instance.Spec.Requirements.VCPUs,
 		MemoryMiB: instance.Spec.Requirements.MemoryMiB, Pids: instance.Spec.Requirements.Pids, Firmware: instance.Spec.Firmware,
@@ -101,7 +108,7 @@ func (c carrier) status() (driver.Status, error) {
 	}
 	status, state, err := c.Status(described.Generation)
 	if status.Condition == driver.Ended {
-		ending(&status, state, strings.Join(c.Last(errorLines), "\n"))
+		c.ending(&status, state, strings.Join(c.Last(errorLines), "\n"))
 		failed := 1 // QEMU was told to quit, so its own exit code is 0
 		switch {
 		case c.Has(string(qemu.InternalError)):
@@ -122,9 +129,10 @@ const panicked = "the guest's kernel panicked; `ciao logs` shows its last output
 const errorLines = 3
 
 // ending derives what became of the guest from how QEMU exited, and from the end of its output.
-func ending(status *driver.Status, state shim.State, output string) {
+func (c carrier) ending(status *driver.Status, state shim.State, output string) {
 	last := output[strings.LastIndexByte(output, '\n')+1:]
-	message := strings.LastIndex(output, qemu.Binary+": ")
+	prefix := c.arch.QEMU + ": "
+	message := strings.LastIndex(output, prefix)
 	status.Finished, status.ExitCode = state.Ended, state.Code
 	if status.Finished.IsZero() {
 		status.Finished = state.Begun
@@ -132,7 +140,7 @@ func ending(status *driver.Status, state shim.State, output string) {
 	switch {
 	case state.Code == nil:
 		status.Interrupted, status.Reason = !state.Asked, "QEMU and its shim were killed, or the machine went down"
-	case !state.Asked && (state.Down || strings.Contains(last, terminated)):
+	case !state.Asked && (state.Down || strings.Contains(last, prefix+terminated)):
 		// the guest may have printed more before it
 		status.Interrupted, status.Reason = true, "QEMU was terminated, as happens when the node shuts down"
 	case *state.Code == 0:
@@ -140,7 +148,7 @@ func ending(status *driver.Status, state shim.State, output string) {
 	case *state.Code > 128:
 		status.Interrupted, status.Reason = !state.Asked, "QEMU was killed by signal "+signal(*state.Code-128)
 	case message >= 0:
-		status.Reason = "QEMU failed: " + strings.ReplaceAll(output[message+len(qemu.Binary+": "):], "\n", "; ")
+		status.Reason = "QEMU failed: " + strings.ReplaceAll(output[message+len(prefix):], "\n", "; ")
 	default:
 		status.Reason = panicked
 	}
@@ -148,6 +156,6 @@ func ending(status *driver.Status, state shim.State, output string) {
 
 // terminated begins QEMU's last line when a signal asked it to end. Its exit code is 0 in that
 // case.
-const terminated = qemu.Binary + ": terminating on signal "
+const terminated = "terminating on signal "
 
 func signal(number int) string { return fmt.Sprintf("%d (%s)", number, syscall.Signal(number)) }

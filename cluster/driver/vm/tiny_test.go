@@ -35,13 +35,13 @@ runcmd:
 // tinyImage builds the image tiny.
 func tinyImage(t *testing.T) *driver.Image {
 	t.Helper()
-	require.Command(t, "mmdebstrap")
 	store, err := image.Open("")
 	if err != nil {
 		t.Fatal(err)
 	}
 	tiny, err := store.Tiny(t.Context(), nil)
 	if err != nil {
+		require.Command(t, "mmdebstrap") // not needed for an image that is provided
 		t.Fatal(err)
 	}
 	return &driver.Image{Path: tiny.Disk, ImageContent: cluster.ImageContent{Name: "tiny", Format: cluster.FormatQcow2}}

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Taps opens the ports of virtual machines.
@@ -37,6 +38,8 @@ type Config struct {
 	// Accelerator is "kvm", "tcg", or "auto" (or empty): KVM if a trial guest runs on it, otherwise
 	// emulation.
 	Accelerator string
+	// CPUModel is launcher.cpu_model of the cluster file. It applies to machines that boot.
+	CPUModel string
 	// Cache is a directory that keeps the trial's result. Without it, every new driver repeats the
 	// trial.
 	Cache     string
@@ -48,6 +51,8 @@ type Config struct {
 type Driver struct {
 	shim.Carriers
 	config   Config
+	arch     arch.Arch // of the node and its guests
+	vhost    string    // the device of vhost-net
 	consoles driver.Consoles
 	problems sync.Map // what keeps running machines from working, by instance
 	starting sync.Map // the instances whose start is in progress
@@ -55,7 +60,7 @@ type Driver struct {
 	trial       sync.Mutex
 	accelerator qemu.Accelerator // after it was chosen
 
-	host atomic.Pointer[qemu.Host] // the last description of the node's QEMU
+	offer atomic.Pointer[offer] // the last description of the node's QEMU
 }
 
 var (
@@ -83,7 +88,7 @@ func New(config Config) (*Driver, error) {
 	if err := lacking(cmp.Or(config.Tun, tunDevice)); err != nil {
 		return nil, err
 	}
-	return &Driver{config: config, Carriers: shim.Carriers{
+	return &Driver{config: config, arch: arch.Host(), vhost: vhostDevice, Carriers: shim.Carriers{
 		Instances: config.Instances, Part: "vm", Mark: config.Mark, Noun: "instance", Timed: true,
 		TimeScale: cmp.Or(config.TimeScale, 1), Logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 	}}, nil
@@ -93,7 +98,7 @@ const tunDevice = "/dev/net/tun"
 
 // lacking says what this machine lacks.
 func lacking(tun string) error {
-	for program, remedy := range map[string]string{qemu.Binary: "qemu-system-x86", "qemu-img": "qemu-utils", "setpriv": "util-linux"} {
+	for program, remedy := range map[string]string{arch.Host().QEMU: arch.Host().QEMUPackage.Apt, "qemu-img": "qemu-utils", "setpriv": "util-linux"} {
 		if _, err := exec.LookPath(program); err != nil {
 			return fmt.Errorf("%w: virtual machines need the program %s; install the package %s", cluster.ErrNotFound, program, remedy)
 		}
@@ -118,6 +123,8 @@ func (d *Driver) Run(ctx context.Context) error {
 		d.Logger.Info("KVM is tested when the first virtual machine starts")
 	} else if chosen, err := d.choose(ctx); err != nil {
 		d.Logger.Warn("virtual machines cannot run", "error", err)
+	} else if err := d.checkBoot(ctx); err != nil {
+		d.Logger.Warn("virtual machines cannot start", "error", err)
 	} else {
 		d.Logger.Info("virtual machines can run", "accelerator", chosen.Kind, "reason", chosen.Reason)
 	}
@@ -137,7 +144,7 @@ func (d *Driver) choose(ctx context.Context) (qemu.Accelerator, error) {
 	if d.accelerator.Kind != "" && !d.accelerator.Provisional {
 		return d.accelerator, nil
 	}
-	chosen, err := qemu.Prober{CacheDir: d.config.Cache, As: as(firstUser-1, qemu.KVM)}.Choose(ctx, d.config.Accelerator)
+	chosen, err := qemu.Prober{Arch: d.arch.Name, CacheDir: d.config.Cache, As: as(firstUser-1, qemu.KVM)}.Choose(ctx, d.config.Accelerator)
 	if err != nil {
 		return chosen, fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
 	}
@@ -145,4 +152,4 @@ func (d *Driver) choose(ctx context.Context) (qemu.Accelerator, error) {
 	return chosen, nil
 }
 
-func (d *Driver) carrier(id string) carrier { return carrier{d.Carrier(id)} }
+func (d *Driver) carrier(id string) carrier { return carrier{d.Carrier(id), d.arch} }
