@@ -28,7 +28,7 @@ func (m Machine) rejoinController(ctx context.Context, e Enrollment) (node api.N
 		if err := directory.Save(settings, append([]string{member.Settings.Controller.Address}, otherAPIs(settings)...), member.Settings.Scheduler.Addresses); err != nil {
 			return node, 0, err
 		}
-		// A controller's addresses are its own, and it adopts ratios and the CPU model from the store.
+		// A controller's addresses are its own. It adopts ratios and the CPU model from the store.
 		member.Settings.Launcher = api.SharedLauncher{}
 		own := settings.Scheduler
 		member.Settings.Controller.Address = settings.Controller.Address
