@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -16,7 +20,8 @@ func (m *composer) composeConfig() *cli.Command {
 		Name: "config", ArgsUsage: "[SERVICE…]", Usage: "Check a Compose project, and print it as a manifest",
 		UsageText: "  ciao compose config > shop.yaml",
 		Description: `It needs no cluster. Notes about what is ignored or changed go to standard error. The manifest
-names the project's secrets, built images and uploaded folders, but does not contain them.`,
+names the project's secrets, built images and uploaded folders, but does not contain them. If the
+files have devices or absolute paths, and your cluster answers, it matches them to your grants.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Destination: &quiet, Usage: "only check the files, and print no manifest"},
 			&cli.BoolFlag{Name: "services", Destination: &services, Usage: "print the names of the services, in start order"},
@@ -28,6 +33,9 @@ names the project's secrets, built images and uploaded folders, but does not con
 				return terminal.Usage("%q is not an output format; use yaml or json", format)
 			}
 			project, err := m.load(run, run.Args().Slice())
+			if err == nil && project.MayUseGrants {
+				err = m.matchGrants(run, project)
+			}
 			if err != nil {
 				return err
 			}
@@ -44,6 +52,28 @@ names the project's secrets, built images and uploaded folders, but does not con
 			return printManifest(run.App.Writer, format, project.Files.Manifest)
 		},
 	}
+}
+
+// grantsTimeout is how long config waits for a cluster that it can do without.
+const grantsTimeout = 5 * time.Second
+
+// matchGrants completes a translation with the tenant's grants, or without if they cannot be read.
+func (m *composer) matchGrants(run *cli.Context, project *compose.Project) error {
+	ctx, cancel := context.WithTimeout(run.Context, grantsTimeout)
+	defer cancel()
+	c, err := m.client(user)
+	if err != nil {
+		return project.TranslateOffline()
+	}
+	defer c.Close()
+	if c, err = tenantClient(ctx, c); err == nil {
+		err = supply.Settle(ctx, c, project, true) // only up judges what happens to data
+	}
+	if _, refused := errors.AsType[compose.Refusal](err); err == nil || refused || run.Context.Err() != nil {
+		return err
+	}
+	warn(run.App.ErrWriter, fmt.Sprintf("cannot read your grants: %v", err))
+	return project.TranslateOffline()
 }
 
 func printComposeServices(run *cli.Context, project *compose.Project) error {

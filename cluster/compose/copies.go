@@ -24,11 +24,19 @@ type Copy struct {
 	ReadOnly bool // no service writes to it
 }
 
-// Retranslate translates the project's files again, and now takes the tenant's copies of paths into
-// account. It discards all edits of the project. A mount that would miss another project's data is
-// refused, or with force gets a note.
-func (p *Project) Retranslate(copies []Copy, force bool) error {
-	again, err := p.translate(existing{copies, force, true})
+// Retranslate translates the project's files again, and now takes the tenant's grants and copies of
+// paths into account. It discards all edits of the project. A mount that would miss another project's
+// data is refused, or with force gets a note.
+func (p *Project) Retranslate(copies []Copy, grants Grants, force bool) error {
+	return p.retranslate(existing{copies: copies, grants: grants, force: force, settled: true})
+}
+
+// TranslateOffline is Retranslate without a cluster. Paths become copies, and the names of the
+// grants for devices are guessed.
+func (p *Project) TranslateOffline() error { return p.retranslate(existing{offline: true}) }
+
+func (p *Project) retranslate(known existing) error {
+	again, err := p.translate(known)
 	if err == nil {
 		*p = *again
 	}
@@ -38,8 +46,10 @@ func (p *Project) Retranslate(copies []Copy, force bool) error {
 // existing is the cluster state that a translation takes into account.
 type existing struct {
 	copies  []Copy
+	grants  Grants
 	force   bool
 	settled bool // the cluster has been asked
+	offline bool // it will not be asked
 }
 
 // isNamedFor reports whether the copy's name is one that its project derives from hostName.
@@ -92,7 +102,7 @@ func (s *service) checkOtherProjects(m *mount) {
 	t := s.t
 	path, name := t.resolved(m.Source), t.hostName(m.Source)
 	for _, c := range t.copies {
-		if c.Project == t.name || m.nested {
+		if c.Project == t.name || m.nested || c.Folder.Granted {
 			continue
 		}
 		theirs, overlaps := t.pathOf(c, path)

@@ -251,6 +251,9 @@ func (r *reader) index(d document, n *yaml.Node, k key) {
 		if name.Line > 0 { // other nodes are synthetic
 			r.places[k.at(name.Value).id()] = d.place(name)
 		}
+		if len(k) == 3 && k[2] == "driver_opts" && name.Value == "device" {
+			r.spell(d.place(name), value.Value)
+		}
 		if len(k) > 0 || !strings.HasPrefix(name.Value, "x-") {
 			r.index(d, value, k.at(name.Value))
 		}
@@ -274,17 +277,18 @@ func (r *reader) index(d document, n *yaml.Node, k key) {
 			r.index(d, item, k.at(name))
 		}
 		if k[len(k)-1] == "volumes" {
-			r.anchor(item)
+			r.anchor(d.place(item), item)
 		}
 	}
 }
 
-// anchor records how a mounted path was written, unless it is relative.
-func (r *reader) anchor(item *yaml.Node) {
+// anchor records how a mounted path was written.
+func (r *reader) anchor(at place, item *yaml.Node) {
 	source := textOf(item, "source")
 	if short, err := format.ParseVolume(item.Value); err == nil {
 		source = short.Source
 	}
+	r.spell(at, source)
 	if strings.HasPrefix(source, "~") || path.IsAbs(source) || filepath.IsAbs(source) {
 		r.anchored[filepath.Clean(expandHome(source, r.machine.Home()))] = source
 	}
@@ -303,6 +307,7 @@ var itemNames = map[string]func(item *yaml.Node) []string{
 		}
 		return append(names, portName(textOf(n, "published"), textOf(n, "target")))
 	},
+	"devices":      func(n *yaml.Node) []string { return []string{upTo(":")(n)[0] + textOf(n, "source")} },
 	"env_file":     func(n *yaml.Node) []string { return []string{filepath.Base(n.Value + textOf(n, "path"))} },
 	"secrets":      func(n *yaml.Node) []string { return []string{n.Value + textOf(n, "source")} },
 	"configs":      func(n *yaml.Node) []string { return []string{n.Value + textOf(n, "source")} },

@@ -54,12 +54,12 @@ func TestExistingVolumeDecides(t *testing.T) {
 	options := files{"state.json": "content", "compose.yaml": `services: {app: {image: a, volumes: ["./state.json:/state.json"]}}`}.write(t)
 	p, own := load(t, options), Copy{Name: "shop-mount-state-json", Project: "shop", Volume: true, Filled: true}
 	wantLines(t, mountsOf(t, p, "app"), "/state.json file.")
-	require.NoError(t, p.Retranslate([]Copy{own}, false))
+	require.NoError(t, p.Retranslate([]Copy{own}, Grants{}, false))
 	wantLines(t, mountsOf(t, p, "app"), "/state.json shop-mount-state-json/state.json.")
 	wantLines(t, p.Notes, "compose.yaml:1: ./state.json: "+copiedOnce)
 
 	own.Folder = p.Written[0].Folder
-	require.NoError(t, errors.Join(os.Remove(own.Folder.Path), p.Retranslate([]Copy{own}, false)))
+	require.NoError(t, errors.Join(os.Remove(own.Folder.Path), p.Retranslate([]Copy{own}, Grants{}, false)))
 	wantLines(t, mountsOf(t, p, "app"), "/state.json shop-mount-state-json/state.json.")
 }
 
@@ -86,11 +86,11 @@ func TestMountsOfAnotherProjectsData(t *testing.T) {
 		// An earlier client recorded no path.
 		for _, folder := range []cluster.VolumeFolder{{Path: filepath.Join(app, "data")}, {}} {
 			p, copies := load(t, options), []Copy{{Name: "app-mount-data", Project: "app", Directory: app, Folder: folder, Volume: true}}
-			err := p.Retranslate(copies, false)
+			err := p.Retranslate(copies, Grants{}, false)
 			if (err != nil) != (want == "refused") || err != nil && !strings.Contains(err.Error(), "`name: app-mount-data`") {
 				t.Errorf("%s, with the record %v: %v", mount, folder, err)
 			}
-			require.NoError(t, p.Retranslate(copies, true))
+			require.NoError(t, p.Retranslate(copies, Grants{}, true))
 			if noted := strings.Contains(fmt.Sprint(p.Notes), "a separate copy"); noted != (want == "refused") {
 				t.Errorf("%s: with force, the notes are %q", mount, p.Notes)
 			}
@@ -102,6 +102,6 @@ func TestWriterLearnsOfAnotherProjectsCopy(t *testing.T) {
 	options := files{"compose.yaml": `services: {app: {image: a, volumes: ["./data:/data"]}}`}.write(t)
 	p := load(t, options)
 	backup := Copy{Name: "backup-mount-up-shop", Project: "backup", Directory: options.WorkingDir + "-backup", ReadOnly: true}
-	require.NoError(t, p.Retranslate([]Copy{backup}, false))
+	require.NoError(t, p.Retranslate([]Copy{backup}, Grants{}, false))
 	wantLines(t, p.Notes, "compose.yaml:1: ./data: project backup has its own copy", "compose.yaml:1: ./data: "+becomesVolume)
 }

@@ -34,7 +34,7 @@ const (
 	pullsOnce         = "a node pulls an image only if it lacks it; `ciao compose up --pull always` pulls it again"
 	unlimitedRestarts = "restarts are not limited in number, and their delay increases automatically"
 	needsHost         = "needs the host, which containers cannot share; remove it, or run this service in a VM"
-	needsHardware     = "needs the host's devices, which containers cannot use; remove it in an override file"
+	selectsGPUs       = "select among the [granted GPUs](compose-hardware.md#gpus)"
 	notIsolated       = "services on different networks can reach each other here, unless one of them has only networks with `internal: true`"
 	needsNames        = "is not available, because the cluster assigns addresses; remove it, and use the service's name"
 )
@@ -64,12 +64,14 @@ var rules = []rule{
 	{supported, inService, "pull_policy", "`missing`, `never` and `build`; others are `missing`, with a note"},
 	{supported, inService, "platform", "amd64 and arm64 mean the nodes' architecture, with a note; others are refused"},
 	{supported, inService, "security_opt", "`no-new-privileges`; `label` and `unconfined` are ignored with a note, and profiles are refused"},
-	{supported, inService, "network_mode ipc cgroup runtime isolation", "only Docker's default, such as `bridge`, `private` or `runc`; others are refused"},
+	{supported, inService, "network_mode ipc cgroup isolation", "only Docker's default, such as `bridge` or `private`; others are refused"},
+	{supported, inService, "devices gpus", "`devices`, with [grants](compose-hardware.md)"},
+	{supported, inService, "runtime", "`runc`, or `nvidia` for [granted GPUs](compose-hardware.md#gpus); others are refused"},
 	{ignored, inService, "annotations attach dns_opt domainname expose label_file labels logging mac_address userns_mode", noEffect},
 	{ignored, inService, "blkio_config cgroup_parent cpu_percent cpu_shares cpuset mem_swappiness memswap_limit oom_kill_disable oom_score_adj storage_opt", noTuning},
 	{ignored, inService, "pull_refresh_after", pullsOnce},
 	{refused, inService, "pid uts cpu_rt_period cpu_rt_runtime credential_spec use_api_socket", needsHost},
-	{refused, inService, "devices device_cgroup_rules gpus", needsHardware},
+	{ignored, inService, "device_cgroup_rules", "ignored; a container can open only the granted devices that exist when it starts"},
 	{refused, inService, "external_links", "names containers outside the project; remove it, and reach other projects' services as PROJECT-SERVICE"},
 	{refused, inService, "models provider", "needs a plugin of Docker; run that as a service with an image"},
 	{refused, inService, "pre_start", "hooks are not run; make it a service, and depend on it with service_completed_successfully"},
@@ -88,6 +90,10 @@ var rules = []rule{
 	{supported, inService + ".develop.watch", "path action target include ignore initial_sync exec", "rules for [`compose watch`](compose-watch.md)"},
 	{supported, inService + ".develop.watch.exec", "command user working_dir environment", "the command of `sync+exec`"},
 	{ignored, inService + ".develop.watch.exec", "privileged", "ignored; the command has the privileges of its container"},
+
+	{supported, inService + ".devices", "source target permissions", "a [granted device](compose-hardware.md#devices), which is read-only without `w`"},
+	{supported, inService + ".gpus", "capabilities count device_ids driver", selectsGPUs},
+	{ignored, inService + ".gpus", "options", noEffect},
 
 	{supported, inService + ".configs", "source target mode", "`files`; a config with `file` has that file's mode"},
 	{ignored, inService + ".configs", "uid gid", "ignored; configs belong to root"},
@@ -108,7 +114,10 @@ var rules = []rule{
 	{supported, inService + ".deploy.resources", "limits reservations", "see below"},
 	{supported, inService + ".deploy.resources.limits", "cpus memory pids", "`requirements.limits` and `requirements.pids`"},
 	{supported, inService + ".deploy.resources.reservations", "cpus memory", "`requirements`"},
-	{refused, inService + ".deploy.resources.reservations", "devices generic_resources", needsHardware},
+	{refused, inService + ".deploy.resources.reservations", "generic_resources", "needs Swarm; reserve a GPU under devices, with `capabilities: [gpu]`"},
+	{supported, inService + ".deploy.resources.reservations", "devices", "see below"},
+	{supported, inService + ".deploy.resources.reservations.devices", "capabilities count device_ids driver", selectsGPUs},
+	{ignored, inService + ".deploy.resources.reservations.devices", "options", noEffect},
 	{supported, inService + ".deploy.restart_policy", "condition", "`on_exit`"},
 	{ignored, inService + ".deploy.restart_policy", "delay max_attempts window", unlimitedRestarts},
 	{supported, inService + ".deploy.update_config", "parallelism delay monitor failure_action order", "`update` and `drain`; `update.stable` is the longer of `delay` and `monitor`"},
@@ -124,8 +133,8 @@ var rules = []rule{
 	{supported, inService + ".volumes", "type source target read_only bind volume tmpfs", "see [Mounts](#mounts); the types are `volume`, `bind` and `tmpfs`"},
 	{supported, inService + ".volumes", "consistency", "mounts are always consistent"},
 	{refused, inService + ".volumes", "image", "is not available; copy the files in a Dockerfile"},
-	{supported, inService + ".volumes.bind", "create_host_path", "if false, an absent path is refused"},
-	{supported, inService + ".volumes.bind", "selinux", "copies need no label"},
+	{supported, inService + ".volumes.bind", "create_host_path", "if false, an absent path without a grant is refused"},
+	{supported, inService + ".volumes.bind", "selinux", "copies need no label, and granted directories are never relabelled"},
 	{ignored, inService + ".volumes.bind", "propagation recursive", noEffect},
 	{supported, inService + ".volumes.volume", "subpath", "`subpath`"},
 	{ignored, inService + ".volumes.volume", "labels", noEffect},

@@ -18,6 +18,7 @@ import (
 var ErrNoFile = fmt.Errorf("compose.yaml: %w in this directory or above it; name a Compose file with -f", cluster.ErrNotFound)
 
 // Load reads and translates a project. If the files have problems, the error is a [Refusal].
+// Devices and the mounts that a grant may match are left out until [Project.Retranslate].
 func Load(ctx context.Context, options Options) (*Project, error) {
 	r := newReader(ctx, options)
 	source, err := r.project()
@@ -76,7 +77,7 @@ func Outline(ctx context.Context, options Options) (*Project, error) {
 	if err != nil || source == nil {
 		return nil, cmp.Or(err, ctx.Err(), r.refusal())
 	}
-	project := translate(r.report, source, existing{})
+	project := translate(r.report, source, existing{offline: true})
 	project.Identity = r.identity
 	return project, ctx.Err()
 }

@@ -49,6 +49,11 @@ func (s *service) mounts() {
 			s.volume(m)
 		case types.VolumeTypeBind:
 			s.bind(m)
+		case mountGranted:
+			s.hostMount(m)
+		case mountDevice: // :ro does not keep a container from writing to a device
+			s.device(m.key, m.onNode, m.Target, false)
+		case mountUndecided:
 		case types.VolumeTypeTmpfs:
 			options := cmp.Or(m.Tmpfs, &types.ServiceVolumeTmpfs{})
 			tmpfs := cluster.Tmpfs{Target: m.Target, SizeMiB: mib(options.Size)}
@@ -146,7 +151,7 @@ func (s *service) volume(m *mount) {
 	case cmp.Or(v.Driver, "local") != "local":
 		t.refuse(at.at("driver"), "volume drivers are not available; remove driver and driver_opts to get a plain volume")
 	case len(v.DriverOpts) > 0:
-		t.refuse(at.at("driver_opts"), "nodes do not mount other file systems for a tenant; remove driver_opts to get a plain volume")
+		t.refuse(at.at("driver_opts"), "nodes do not mount other file systems for a tenant; remove driver_opts to get a plain volume, or ask an operator to mount and grant it, and mount that path")
 	case x.SizeMiB != nil && (*x.SizeMiB < 1 || *x.SizeMiB > cluster.MaxVolumeMiB):
 		t.refuse(at.at("x-ciao", "size_mib"), "must be from 1 to %d", cluster.MaxVolumeMiB)
 	case x.Storage != "" && x.Storage != cluster.StorageLocal && x.Storage != cluster.StorageCeph:
@@ -171,18 +176,23 @@ func (s *service) bind(m *mount) {
 		s.addFile(m.Target, nil, "", m.key)
 	case m.Target == source && slices.Contains([]string{"/dev/shm", "/dev/urandom", "/dev/random"}, source):
 		t.note(m.key, name, "not mounted; each container has its own")
+	case source == "/dev/shm" && !m.ReadOnly:
+		s.addTmpfs(cluster.Tmpfs{Target: path.Clean(m.Target)}, m.key)
+		t.note(m.key, name, "replaced by a tmpfs of the container, with half of its memory limit")
+	case source == "/run/udev" && m.ReadOnly:
+		t.note(m.key, name, "not mounted, so programs cannot discover devices through udev; give them the device's path")
 	case host.err != nil:
-		t.refuse(m.key, "%s", host.err)
+		t.refuse(m.key, "%s%s", host.err, s.orGrant(m))
 	case isTimeZone(m.Source) && host.kind != regularFile:
 		t.note(m.key, name, "not mounted, because this machine has no such file; set TZ to choose a time zone")
 	case host.kind == absent && m.Bind != nil && !bool(m.Bind.CreateHostPath) && t.upload != nil:
-		t.refuse(m.key, "%s", &machine.MissingError{Name: machine.NameIn(t.upload.Dir(), m.Source)})
+		t.refuse(m.key, "%s%s", &machine.MissingError{Name: machine.NameIn(t.upload.Dir(), m.Source)}, s.orGrant(m))
 	case host.kind == absent && m.Bind != nil && !bool(m.Bind.CreateHostPath):
-		t.refuse(m.key, "%s does not exist; create it, or correct the path", name)
+		t.refuse(m.key, "%s does not exist; create it, or correct the path%s", name, s.orGrant(m))
 	case m.store == nil:
 		s.checkOtherProjects(m)
 		s.file(m)
-	case s.acceptUploaded(m):
+	case s.acceptUngranted(m) && s.acceptUploaded(m):
 		s.checkOtherProjects(m)
 		s.folder(m)
 		if host.kind == absent && (t.upload == nil || t.settled) {

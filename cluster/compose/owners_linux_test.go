@@ -62,7 +62,7 @@ func TestOwnersOfMountedPaths(t *testing.T) {
 			for _, f := range p.Folders {
 				copies = append(copies, Copy{Name: f.Image, Project: p.Name, Volume: f.Volume != "", Filled: f.Volume != ""})
 			}
-			require.NoError(t, stored.Retranslate(copies, false))
+			require.NoError(t, stored.Retranslate(copies, Grants{}, false))
 			if diff := cmp.Diff(fmt.Sprint(spec.Volumes, spec.Files), fmt.Sprint(specOf(t, stored, "a").Volumes, specOf(t, stored, "a").Files)); diff != "" {
 				t.Error(diff)
 			}

@@ -54,6 +54,8 @@ type Project struct {
 	Watches   []Watch
 	// FolderVolumes names the volumes that stand for mounted folders and files.
 	FolderVolumes []string
+	// Replaced maps the volumes whose place grants take to their paths.
+	Replaced map[string]string
 	// Foreign lists everything that the files declare external, whether or not a service uses it.
 	Foreign []External
 	// Isolation describes the groups in Files that internal networks have generated.
@@ -68,8 +70,8 @@ type Project struct {
 	NotePlaces []string
 	// Warnings name the likely mistakes, and the protections that do not apply, one line each.
 	Warnings []string
-	// MountsPaths reports whether [Project.Retranslate] can make a difference.
-	MountsPaths bool
+	// [Project.Retranslate] can make a difference only if one of these is set.
+	MountsPaths, MayUseGrants bool
 
 	translate func(existing) (*Project, error)
 	source    func(exists func(string) bool) cluster.SourceContent

@@ -76,6 +76,8 @@ func newReader(ctx context.Context, options Options) *reader {
 		places:     map[string]place{},
 		bases:      map[string]string{},
 		anchored:   map[string]string{},
+		absolutes:  map[string]bool{},
+		relatives:  map[place]bool{},
 		broken:     map[place]bool{},
 		dropped:    map[string]bool{},
 	}

@@ -88,7 +88,9 @@ type report struct {
 	places     map[string]place  // by key.id; the last file that has a key counts
 	bases      map[string]string // the service that each service extends
 	// anchored has the text of each mounted path that was not written as a relative one.
-	anchored map[string]string
+	anchored  map[string]string
+	absolutes map[string]bool // the mounted paths that are written with a leading slash
+	relatives map[place]bool  // the mounts whose sources are not
 	// A value that has a problem is not checked again.
 	broken  map[place]bool
 	dropped map[string]bool // by key.id

@@ -28,6 +28,7 @@ type service struct {
 	origins map[string]key
 
 	publish publishing
+	needs   []need
 }
 
 func (s *service) refuse(name, format string, args ...any) {
@@ -62,12 +63,14 @@ func (t *translator) addService(name string) {
 	s.secrets()
 	s.configs()
 	s.mounts()
+	s.devices()
 	s.watches()
 	s.resources()
 	s.health()
 	s.restart()
-	s.update()
 	s.extension()
+	s.useGrants() // after x-ciao, which may name a node
+	s.update()
 	s.ports() // after the routes, which replace some
 	s.spec = s.spec.WithDefaults()
 	s.validate()
@@ -155,7 +158,7 @@ func (s *service) security() {
 		}
 	}
 	for name, value := range map[string]string{"ipc": s.Ipc, "cgroup": s.Cgroup, "runtime": s.Runtime, "isolation": s.Isolation} {
-		if !slices.Contains([]string{"", "private", "shareable", "runc", "default"}, value) {
+		if !slices.Contains([]string{"", "private", "shareable", "runc", "default"}, value) && (name != "runtime" || value != "nvidia") {
 			s.refuse(name, "%.60q %s", value, needsHost)
 		}
 	}
@@ -232,19 +235,22 @@ func (s *service) update() {
 	}
 	lasting := slices.ContainsFunc(s.spec.Volumes, func(v cluster.VolumeSpec) bool { return !v.Ephemeral })
 	writable := slices.ContainsFunc(s.spec.Volumes, func(v cluster.VolumeSpec) bool { return !v.ReadOnly })
+	writesNode := slices.ContainsFunc(s.spec.HostMounts, func(m cluster.HostMount) bool { return !m.ReadOnly })
 	switch {
 	case u.FailureAction == "rollback":
 		ours.OnFailure = cluster.RollBackOnFailure
 	case u.FailureAction == "continue":
 		s.ignore("deploy.update_config.failure_action", "a failed update pauses instead of continuing")
 		fallthrough
-	case u.FailureAction == "pause", u.FailureAction == "" && writable:
+	case u.FailureAction == "pause", u.FailureAction == "" && (writable || writesNode):
 		ours.OnFailure = cluster.PauseOnFailure
 	case u.FailureAction != "":
 		s.refuse("deploy.update_config.failure_action", "%.40q is not known; use pause or rollback", u.FailureAction)
 	}
 	if u.Order == "start-first" && lasting {
 		s.ignore("deploy.update_config.order", "ignored; an instance with volumes stops before its successor starts")
+	} else if u.Order == "start-first" && (writesNode || len(s.spec.Devices) > 0) {
+		s.ignore("deploy.update_config.order", "ignored; an instance with devices or a writable granted directory stops before its successor starts")
 	} else if u.Order == "start-first" {
 		s.spec.Drain = cluster.StartFirst
 	}
@@ -279,6 +285,7 @@ var composeKeys = map[string]string{
 	"groups":                         "group_add",
 	"health":                         "healthcheck",
 	"health.command":                 "healthcheck.test",
+	"host_mounts":                    "volumes",
 	"hosts":                          "extra_hosts",
 	"image":                          "image build",
 	"labels":                         "x-ciao.labels",

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -31,6 +32,10 @@ type mount struct {
 	subpath string
 	nested  bool // it shows a volume inside the mount of a folder around it
 	frozen  bool // it is read-only, although the Compose file has it writable
+
+	onNode        string  // its source as a path of a node, if it is written as an absolute one
+	grants        []Grant // of the longest directory that contains onNode
+	boundReadOnly bool    // driver_opts have the option ro
 }
 
 // store is the source of one or more mounts: a named volume, a host path, or an anonymous volume.
@@ -134,10 +139,17 @@ func (t *translator) mountsOf(name string) []*mount {
 	s, k := t.Services[name], key{"services", name}
 	for _, v := range s.Volumes {
 		m := &mount{ServiceVolumeConfig: v, key: k.at("volumes", v.Target)}
+		if v.Type == types.VolumeTypeBind {
+			m.Source, m.onNode = filepath.Clean(v.Source), t.nodePath(k.at("volumes", path.Clean(v.Target)), v.Source)
+		}
 		if v.Volume != nil {
 			m.subpath = strings.Trim(filepath.ToSlash(filepath.Clean("/"+v.Volume.Subpath)), "/")
 		}
 		if device := boundDevice(t.Volumes[v.Source]); v.Type == types.VolumeTypeVolume && device != "" {
+			if directory := t.nodePath(key{"volumes", v.Source, "driver_opts", "device"}, device); directory != "" {
+				m.onNode = path.Join(directory, m.subpath)
+				m.boundReadOnly = slices.Contains(strings.Split(t.Volumes[v.Source].DriverOpts["o"], ","), "ro")
+			}
 			m.Type, m.Source, m.subpath = types.VolumeTypeBind, filepath.Join(absolute(t.WorkingDir, device), m.subpath), ""
 			if t.Volumes[v.Source].Extensions["x-ciao"] != nil && t.active[name] && t.use("bound", v.Source) {
 				t.warn(key{"volumes", v.Source, "x-ciao"}, "has no effect, because driver_opts make this volume a mounted folder")
@@ -145,6 +157,7 @@ func (t *translator) mountsOf(name string) []*mount {
 			t.anchored[m.Source] = cmp.Or(t.anchored[m.Source], m.Source)
 			t.used[key{"volumes", v.Source}.id()] = t.used[key{"volumes", v.Source}.id()] || t.active[name]
 		}
+		t.matchGrants(m)
 		all = append(all, m)
 	}
 	for _, use := range s.Configs {

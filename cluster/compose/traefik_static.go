@@ -105,6 +105,8 @@ func (r *staticReader) mounted(s types.ServiceConfig, target string) (texts []st
 		case !covers:
 		case v.Type != types.VolumeTypeBind:
 			r.unknown = "its configuration may be in a volume of " + s.Name
+		case slices.ContainsFunc(r.t.mounts[s.Name], func(m *mount) bool { return m.Target == v.Target && m.Type == mountGranted }):
+			r.unknown = "its configuration may be in a granted directory of " + s.Name
 		default:
 			_, err := r.t.machine.Stat(v.Source)
 			complete := err == nil && (r.t.upload == nil || r.t.upload.Omitted(v.Source) == "")

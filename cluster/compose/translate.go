@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
 )
 
@@ -19,8 +20,9 @@ type translator struct {
 	serviceNames map[string]string // by Compose's name
 	secretNames  map[string]string // by Docker's name
 	links        map[string][]string
-	builders     map[string]string // the service that builds each tag
-	proxy        map[string]string // by the keys of EnvProxy
+	builders     map[string]string               // the service that builds each tag
+	proxy        map[string]string               // by the keys of EnvProxy
+	proposals    map[cluster.HostResource]string // the names for missing grants
 	storage
 	published []publishedPort
 	// used has the top-level definitions that an active service refers to, by key.id.
@@ -39,6 +41,7 @@ type translator struct {
 func translate(r *report, from *source, known existing) *Project {
 	t := &translator{report: r, source: from, existing: known, name: projectName(from.Name), used: map[string]bool{}}
 	t.out = &Project{Files: &config.Files{Manifest: config.Manifest{Name: t.name}}}
+	t.out.Replaced, t.proposals = map[string]string{}, map[cluster.HostResource]string{}
 	t.serviceNames = from.clusterNames()
 	t.nameSecrets()
 	t.findLinks()

@@ -161,6 +161,9 @@ services:
 volumes: {own: {x-ciao: {size_mib: 7}}, both: , theirs: {external: true, name: Their_Data}, unused: {driver: nfs}}
 `}.write(t)
 	p := load(t, options)
+	if err := p.Retranslate(nil, Grants{}, false); err != nil {
+		t.Fatal(err)
+	}
 	var got []string
 	for _, w := range p.Files.Workloads {
 		for _, v := range w.Spec.Volumes {

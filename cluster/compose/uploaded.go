@@ -127,9 +127,16 @@ func (s *service) acceptUploaded(m *mount) bool {
 	default:
 		return true
 	}
-	missing := &machine.MissingError{Name: machine.NameIn(t.upload.Dir(), m.Source)}
-	t.refuse(m.key, "%s", missingMount{missing, name + " was not uploaded, and " + why + "; upload it, or force the deployment to mount an empty folder"})
+	t.refuse(m.key, "%s", t.lacking(m, name+" was not uploaded, and "+why+"; upload it, or force the deployment to mount an empty folder"+s.orGrant(m)))
 	return false
+}
+
+// lacking returns the error for a mount whose source is absent.
+func (t *translator) lacking(m *mount, text string) error {
+	if t.upload == nil {
+		return errors.New(text)
+	}
+	return missingMount{&machine.MissingError{Name: machine.NameIn(t.upload.Dir(), m.Source)}, text}
 }
 
 // missingMount rewords a MissingError.

@@ -26,6 +26,8 @@ type Watch struct {
 	// Mounts maps the service's mount points to VOLUME/SUBPATH, or to "" if each instance has its
 	// own files there.
 	Mounts map[string]string
+	// Granted lists the mount points of granted directories, which get no edits.
+	Granted []string
 	// Obstacle is the cause and remedy for [WatchWarn].
 	Obstacle string
 }
@@ -52,6 +54,9 @@ func (s *service) watches() {
 		target := path.Clean(m.Target)
 		if common.Mounts[target] = ""; m.store != nil && !m.store.private {
 			common.Mounts[target] = path.Join(m.store.name, m.subpath)
+		}
+		if m.Type == mountGranted {
+			common.Granted = append(common.Granted, target)
 		}
 		if m.Type == types.VolumeTypeBind && !m.nested && t.inspect(m.Source).err == nil && !isTimeZone(m.Source) {
 			binds = append(binds, m)

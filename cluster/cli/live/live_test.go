@@ -17,6 +17,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/filecopy"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -39,6 +40,8 @@ func load(t *testing.T, keys string) *compose.Project {
 	require.NoError(t, os.WriteFile(filepath.Join(directory, "compose.yaml"), []byte("services: {web: {image: web, "+keys+"}}"), 0o644))
 	files, err := compose.Load(t.Context(), compose.Options{WorkingDir: directory})
 	require.NoError(t, err)
+	tank := compose.Grant{Name: "tank", HostResource: cluster.HostResource{Directory: "/tank", Writable: true}, Nodes: []string{"nas"}}
+	require.NoError(t, files.Retranslate(nil, compose.Grants{All: []compose.Grant{tank}}, false))
 	return files
 }
 
@@ -97,6 +100,7 @@ func TestEdits(t *testing.T) {
 		"folder moved away":   {mount, "mv src away", "", "rm away/a; mv away src", "-a"},
 		"linked folder":       {"volumes: ['./link:/app']", "echo >src/a", "a"},
 		"hidden by a volume":  {"volumes: ['./src:/app', /app/d]", "echo | tee src/d/e/b src/a", "a"},
+		"granted directory":   {"volumes: ['/tank:/app/d'], " + syncRule("path: src"), "rm -r src/d; echo >src/a", "a"},
 		"one file":            {syncRule("path: conf"), "echo >new; mv new conf", ".", "rm conf", "-.", "echo >conf", "."},
 		"ignore":              {"build: ., " + syncRule("path: src, ignore: [d/, '!d/e/c']"), "echo | tee src/x.log src/d/e/b src/d/e/c", "d/e/c"},
 		"include":             {syncRule("path: src, include: '**/*.js'"), "echo | tee src/a src/d/x.js", "d/x.js"},
@@ -161,11 +165,12 @@ func TestActionsOfMounts(t *testing.T) {
 func TestInvalidRules(t *testing.T) {
 	for keys, want := range map[string]string{
 		"action: sync":                    "needs a target",
+		"action: sync, target: /m/a":      "granted directory",
 		"action: rebuild":                 "has no build",
 		"action: sync+exec, target: /a":   "needs a command",
 		"action: restart, ignore: ['[a']": "not a valid pattern",
 	} {
-		_, err := newRule(load(t, "develop: {watch: [{path: src, "+keys+"}]}").Watches[0])
+		_, err := newRule(load(t, "volumes: ['/tank:/m'], develop: {watch: [{path: src, "+keys+"}]}").Watches[0])
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", keys, err, want)
 		}

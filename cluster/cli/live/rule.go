@@ -57,6 +57,8 @@ func newRule(w compose.Watch) (*rule, error) {
 		return nil, errors.New("the path cannot be a pattern; name its directory, and put the pattern in include")
 	case r.syncs() && w.Target == "":
 		return nil, errors.New("a sync needs a target; add the path in the container")
+	case r.syncs() && r.granted("."):
+		return nil, errors.New("the target is in a granted directory, which ciao never writes to; choose another target, or remove the rule")
 	case w.Action == types.WatchActionRebuild && w.Build == nil:
 		return nil, errors.New("the service has no build, so it cannot be rebuilt; add one, or use sync+restart")
 	case w.Action == types.WatchActionSyncExec && len(w.Exec.Command) == 0:
@@ -90,8 +92,14 @@ func (r *rule) mountOf(name string) (point, shared string) {
 	return point, ""
 }
 
+// granted reports whether a file is in a granted directory in the container.
+func (r *rule) granted(name string) bool {
+	point, _ := r.mountOf(name)
+	return slices.Contains(r.Granted, point)
+}
+
 func (r *rule) covered(name string) bool {
-	return slices.ContainsFunc(r.Covered, func(directory string) bool { return within(directory, name) })
+	return r.granted(name) || slices.ContainsFunc(r.Covered, func(directory string) bool { return within(directory, name) })
 }
 
 // prunes reports whether nothing at or below a name needs watching.

@@ -138,7 +138,7 @@ func (t *tree) check(most limits) error {
 	if len(t.entries) <= most.entries && t.bytes <= most.bytes {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has more than %d files or %s; mount only what the service needs, or use a named volume and fill it with `ciao cp`",
+	return fmt.Errorf("%w: %s has more than %d files or %s; mount only what the service needs, or use a named volume and fill it with `ciao cp`; a directory of a node needs a grant instead, see `ciao create grant --help`",
 		cluster.ErrTooLarge, t.source, most.entries, nouns.Size(most.bytes))
 }
 

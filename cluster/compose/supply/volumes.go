@@ -19,10 +19,10 @@ import (
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-// Settle completes the translation of a project's mounts, using the tenant's volumes and uploads.
-// Call it before editing the project; see [compose.Project.Retranslate].
+// Settle completes the translation of a project's mounts and devices, using the tenant's grants,
+// volumes and uploads. Call it before editing the project; see [compose.Project.Retranslate].
 func Settle(ctx context.Context, c *client.Client, project *compose.Project, force bool) error {
-	if !project.MountsPaths {
+	if !project.MountsPaths && !project.MayUseGrants {
 		return nil
 	}
 	services, err := c.Services(ctx)
@@ -62,7 +62,11 @@ func Settle(ctx context.Context, c *client.Client, project *compose.Project, for
 			copies = append(copies, compose.Copy{Name: image.Name, Project: image.Project, Directory: directories[image.Project], ReadOnly: true})
 		}
 	}
-	return project.Retranslate(copies, force)
+	grants, err := grantsFor(ctx, c, project, volumes)
+	if err != nil {
+		return err
+	}
+	return project.Retranslate(copies, grants, force)
 }
 
 // compareFolder notes that a path has changed since it was copied to its volume.
@@ -162,11 +166,14 @@ func Quoted(word string) string {
 // Record stores in each of the project's volumes the path that it replaces and a hash of that
 // path's content. Call it once the volumes exist.
 func (s *Supply) Record(ctx context.Context) error {
-	if len(s.project.Written) == 0 {
+	if len(s.project.Written)+len(s.project.FolderVolumes)+len(s.project.Replaced) == 0 {
 		return nil
 	}
 	volumes, err := byName(ctx, s.c.Volumes, func(v api.Volume) string { return v.Name })
 	if err != nil {
+		return err
+	}
+	if err := s.recordReplaced(ctx, volumes); err != nil {
 		return err
 	}
 	for _, w := range s.project.Written {

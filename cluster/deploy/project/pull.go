@@ -52,7 +52,7 @@ func (p *Project) Pull(ctx context.Context, files *compose.Project, options Pull
 			a, asked := answers[spec.Image]
 			if !asked {
 				p.Observer.Send(StatusChanged{s.Aliases[0], "pulling " + spec.Image})
-				a.digests, a.err = pullImage(ctx, p.Client.Pull, s.Name, spec)
+				a.digests, a.err = p.pullImage(ctx, p.Client.Pull, s.Name, spec)
 				answers[spec.Image] = a
 			}
 			if err = a.err; err == nil {
@@ -80,7 +80,7 @@ func (p *Project) Pull(ctx context.Context, files *compose.Project, options Pull
 type puller func(context.Context, api.CreateWorkload, func(api.Instance) error) ([]string, error)
 
 // pullImage makes a node that could run a service pull its image, and returns the image's digests.
-func pullImage(ctx context.Context, pull puller, service string, of *cluster.WorkloadSpec) ([]string, error) {
+func (p *Project) pullImage(ctx context.Context, pull puller, service string, of *cluster.WorkloadSpec) ([]string, error) {
 	spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: of.Image, Entrypoint: []string{"true"}} // it never starts
 	spec.Requirements = cluster.Requirements{
 		VCPUs:     cluster.VCPU / 100,
@@ -88,6 +88,12 @@ func pullImage(ctx context.Context, pull puller, service string, of *cluster.Wor
 		Node:      of.Requirements.Node,
 		Hostname:  of.Requirements.Hostname,
 		Labels:    of.Requirements.Labels,
+	}
+	// A service with grants stays on its node, unless the files choose another.
+	if w, r := p.Workloads[service], &spec.Requirements; len(w.HostMounts)+len(w.Devices) > 0 && r.Hostname == "" && len(r.Labels) == 0 {
+		for _, i := range where(p.Instances[service], func(i api.Instance) bool { return i.State == cluster.Active }) {
+			r.Node = i.Node
+		}
 	}
 	var stuck time.Time
 	return pull(ctx, api.NewWorkload(service, cluster.Private, spec.WithDefaults()), func(i api.Instance) error {

@@ -49,7 +49,7 @@ func (u *upRun) pullRenewed(ctx context.Context, supplies *supply.Supply) error 
 			continue
 		}
 		u.before.Observer.Send(StatusChanged{composeName(s), "pulling " + spec.Image})
-		switch _, err := pullImage(ctx, pull, s.Name, spec); {
+		switch _, err := u.before.pullImage(ctx, pull, s.Name, spec); {
 		case errors.Is(err, cluster.ErrOverQuota): // the pull needs an instance
 			u.before.warn("the quota leaves no room to pull the image of %s before it is deleted", composeName(s))
 		case err != nil:

@@ -33,6 +33,10 @@ func (u *upRun) explain(name string, found cluster.Diagnosis) error {
 		return conflict("this change of %s would discard the data in a VOLUME of its image; to keep it, first run up with "+
 			"an unused volume at that path as the only change (an anonymous one for several replicas), which copies the data; "+
 			"to discard it, as with fewer replicas, use --force: --dry-run shows the instances, and `ciao undelete instance NAME` brings one back", own)
+	case found.Cause == cluster.CauseVolume && u.project.Replaced[found.Volume] != "":
+		return conflict("%s would get the granted directory %s in place of volume %s, which has its data; to switch, use --force, "+
+			"which keeps the volume and copies nothing (--dry-run lists all that it permits); "+
+			"to stay with the volume, mount it with `external: true` and `name: %[3]s`", own, u.project.Replaced[found.Volume], found.Volume)
 	case found.Cause != cluster.CauseClaimedVolume || !inProject || u.updates(other):
 		return nil
 	case includes(u.orphans, other.Name):

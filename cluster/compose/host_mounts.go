@@ -1,0 +1,154 @@
+package compose
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Types of the bind mounts that are not copied from the user's machine.
+const (
+	mountGranted   = "granted directory"
+	mountUndecided = "undecided" // a grant may match it, so it is not inspected until they are known
+	mountDevice    = "device"
+)
+
+// spell records whether the source of a mount is written as an absolute path of a node.
+func (r *reader) spell(at place, source string) {
+	if path.IsAbs(source) {
+		r.absolutes[path.Clean(source)] = true
+	} else {
+		r.relatives[at] = true
+	}
+}
+
+// nodePath returns the path on a node that the source of a bind mount may mean, or "". compose-go has
+// made all sources absolute, but only those that were written so can mean one.
+func (t *translator) nodePath(k key, source string) string {
+	if source = path.Clean(source); t.absolutes[source] && !t.relatives[t.locate(k)] {
+		return source
+	}
+	return ""
+}
+
+func grantable(directory string) bool {
+	return cluster.HostResource{Directory: directory}.Validate() == nil && !dockerSocket.MatchString(directory)
+}
+
+// matchGrants changes the type of a bind mount that is not to be copied.
+func (t *translator) matchGrants(m *mount) {
+	if isMountedDevice(m.onNode) {
+		m.Type = mountDevice
+	}
+	if !grantable(m.onNode) {
+		return
+	}
+	if t.out.MayUseGrants = true; !t.settled && !t.offline {
+		m.Type = mountUndecided
+	}
+	for _, g := range t.grants.All {
+		switch _, inside := subpathIn(g.Directory, m.onNode); {
+		case !inside:
+		case m.grants == nil || len(g.Directory) > len(m.grants[0].Directory):
+			m.grants = []Grant{g}
+		case g.Directory == m.grants[0].Directory:
+			m.grants = append(m.grants, g)
+		}
+	}
+	// A read-only grant cannot take the place of a volume that a service writes to.
+	if m.grants != nil && (slices.ContainsFunc(m.grants, m.allowedBy) || !t.writesVolume(m)) {
+		m.Type = mountGranted
+	}
+}
+
+func (m *mount) allowedBy(g Grant) bool { return g.Writable || m.ReadOnly || m.boundReadOnly }
+
+// writesVolume reports whether the project keeps a mounted path in a volume.
+func (t *translator) writesVolume(m *mount) bool {
+	volume, exists := t.ownCopy(m.Source)
+	return exists && !volume.Folder.Granted
+}
+
+// hostMount mounts a granted directory.
+func (s *service) hostMount(m *mount) {
+	t := s.t
+	if g := m.grants[0]; !slices.ContainsFunc(m.grants, m.allowedBy) {
+		node := ""
+		if len(g.Nodes) == 1 {
+			node = g.Nodes[0]
+		}
+		t.refuse(m.key, "%s is mounted writable, but the grant %s is read-only; mount it with :ro, or %s", m.onNode, g.Name, t.askFor(node, m.resource(true)))
+		return
+	}
+	if volume, exists := t.ownCopy(m.Source); exists {
+		t.out.Replaced[volume.Name] = m.onNode
+	}
+	s.needs = append(s.needs, need{
+		key:     m.key,
+		subject: m.onNode,
+		pick:    first(func(g Grant) bool { return g.Directory == m.grants[0].Directory && m.allowedBy(g) }),
+		use: func(g Grant) {
+			subpath, _ := subpathIn(g.Directory, m.onNode)
+			s.from("host_mounts", len(s.spec.HostMounts), m.key)
+			s.spec.HostMounts = append(s.spec.HostMounts,
+				cluster.HostMount{Grant: g.Name, Subpath: subpath, Target: path.Clean(m.Target), ReadOnly: m.ReadOnly || m.boundReadOnly})
+		},
+	})
+}
+
+// resource returns the directory to grant for a mount. For what looks like a file, that is its
+// parent, unless the parent is as broad as /srv.
+func (m *mount) resource(writable bool) cluster.HostResource {
+	directory, extension := m.onNode, path.Ext(strings.TrimPrefix(path.Base(m.onNode), "."))
+	if extension != "" && extension != ".d" && extension == path.Ext(m.Target) {
+		if directory = path.Dir(directory); path.Dir(directory) == "/" {
+			directory = ""
+		}
+	}
+	return cluster.HostResource{Directory: directory, Writable: writable && !m.boundReadOnly}
+}
+
+// orGrant returns the end of a message about a mount that a grant could serve, or "".
+func (s *service) orGrant(m *mount) string {
+	if !grantable(m.onNode) || s.t.isSystem(m.Source) || path.Ext(m.onNode) == ".sock" {
+		return ""
+	}
+	writable := !m.ReadOnly || m.store != nil && m.store.writable
+	return "; if it is on a node, " + s.t.askFor("", m.resource(writable))
+}
+
+// acceptUngranted reports a mount that may be meant to show a node's files, and would not. It returns
+// false if it has refused the mount.
+func (s *service) acceptUngranted(m *mount) bool {
+	t := s.t
+	volume, exists := t.ownCopy(m.store.path)
+	kind, lacks := t.inspect(m.Source).kind, t.worded("is not on this machine", "was not uploaded")
+	if kind == emptyFolder {
+		lacks = "is empty"
+	}
+	switch {
+	case volume.Folder.Granted && !t.force:
+		t.refuse(m.key, "%s no longer matches a grant, and would return to the older data in volume %s; to accept that, use --force%s",
+			t.hostName(m.Source), volume.Name, s.orGrant(m))
+		return false
+	case m.onNode == "" || !t.settled && !t.offline:
+	case m.grants != nil:
+		t.note(m.key, m.onNode, "stays in its volume, because it is mounted writable and the grant "+m.grants[0].Name+" is read-only")
+	case kind != absent && kind != emptyFolder:
+	case t.offline:
+		if grantable(m.onNode) {
+			t.note(m.key, m.onNode, "shown without grants, because no cluster was asked"+s.orGrant(m))
+		}
+	case kind == absent && !m.store.writable && !exists && !t.force:
+		t.refuse(m.key, "%s", t.lacking(m, m.onNode+" "+lacks+" and has no grant, so this read-only mount would stay empty; correct the path or remove the mount"+s.orGrant(m)))
+		return false
+	case t.inProject(m.Source) || m.store.path != m.Source:
+	case exists:
+		t.note(m.key, m.onNode, "kept in volume "+volume.Name+", not in a node's directory"+s.orGrant(m))
+	case t.use("ungranted", m.onNode):
+		t.warn(m.key, "%s %s and has no grant, so %s gets a new, empty volume in its place%s", m.onNode, lacks, s.Name, s.orGrant(m))
+	}
+	return true
+}
