@@ -47,7 +47,10 @@ func (c *Cluster) chooseImages(ctx context.Context) {
 	if c.Directory != "" && c.busybox.name != "" {
 		return
 	}
-	if content, err := busybox.Archive(ctx); err == nil {
+	if c.onlyForeign(cluster.KindContainer) {
+		c.busybox.problem = fmt.Errorf("%w: the tests make their container image from this machine's busybox, but no node is %s; "+
+			"run them on a machine like the nodes, or name an image with --image", cluster.ErrInvalid, ownArchitecture)
+	} else if content, err := busybox.Archive(ctx); err == nil {
 		c.busybox = source{name: Prefix + "busybox", content: content}
 	} else {
 		c.busybox.problem = fmt.Errorf("%w: the tests make their container image from busybox, but %w; install busybox-static, or name an image with --image", cluster.ErrInvalid, err)
@@ -65,6 +68,10 @@ func (c *Cluster) Prepare(ctx context.Context, tests []Test, report image.Report
 	}
 	if !slices.ContainsFunc(tests, func(t Test) bool { return t.Kind == cluster.KindVM || t.StartsVMs }) ||
 		!slices.ContainsFunc(c.nodes, func(n api.Node) bool { return slices.Contains(n.Kinds, cluster.KindVM) }) {
+		return nil
+	}
+	if c.onlyForeign(cluster.KindVM) {
+		c.tiny.problem = fmt.Errorf("ours is for %s, and no such node runs VMs", ownArchitecture)
 		return nil
 	}
 	disk, err := buildVMImage(ctx, report)
@@ -97,7 +104,11 @@ func (n *Tenant) provide(ctx context.Context, name string) {
 	defer n.mu.Unlock()
 	for _, s := range []source{c.busybox, c.tiny} {
 		if s.content != nil && s.name == name && !slices.Contains(n.uploaded, name) {
-			n.Image(ctx, api.CreateImage{Name: name}, s.content)
+			request := api.CreateImage{Name: name}
+			if ownArchitecture != cluster.AMD64 { // the default, and older controllers refuse the field
+				request.Architecture = ownArchitecture
+			}
+			n.Image(ctx, request, s.content)
 			n.uploaded = append(n.uploaded, name)
 		}
 	}

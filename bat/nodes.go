@@ -10,10 +10,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// Nodes lists the nodes with a role; empty is any.
+// Nodes lists the nodes with a role; empty is any. Of the compute nodes, it lists only those that
+// can run the tests' images.
 func (t *T) Nodes(ctx context.Context, role cluster.NodeRole) []api.Node {
 	nodes, err := t.Cluster.Operator.Nodes(ctx, string(role))
 	t.Need(err, "list nodes")
+	if role == cluster.Compute {
+		return slices.DeleteFunc(nodes, t.cannotUse)
+	}
 	return nodes
 }
 
@@ -60,7 +64,7 @@ func (t *T) NeedKind(ctx context.Context, kind cluster.Kind) {
 // NeedNodes returns the ready nodes that take both instances and CNCIs. The test is skipped if
 // there are fewer than wanted.
 func (t *T) NeedNodes(ctx context.Context, wanted int) []api.Node {
-	usable := slices.DeleteFunc(t.Nodes(ctx, ""), func(n api.Node) bool { return n.State != cluster.NodeReady || len(n.Roles) < 2 })
+	usable := slices.DeleteFunc(t.Nodes(ctx, ""), func(n api.Node) bool { return n.State != cluster.NodeReady || len(n.Roles) < 2 || t.cannotUse(n) })
 	if len(usable) < wanted {
 		t.Skipf("it needs %d ready nodes, and the cluster has %d", wanted, len(usable))
 	}

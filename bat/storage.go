@@ -18,6 +18,9 @@ func (n *Tenant) Image(ctx context.Context, request api.CreateImage, content []b
 	_, err := n.API.CreateImage(ctx, request)
 	n.t.Need(err, "create image %s", request.Name)
 	uploaded, err := n.API.UploadImage(ctx, request.Name, 0, bytes.NewReader(content))
+	if cluster.CauseOf(err) == cluster.CauseArchitecture {
+		n.t.Skipf("no node has the architecture of image %s", request.Name)
+	}
 	n.t.Need(err, "upload image %s", request.Name)
 	return uploaded
 }

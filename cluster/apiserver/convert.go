@@ -204,6 +204,7 @@ func (s *Server) nodeOf(n cluster.Node) api.Node {
 		Restores:   n.Restores,
 		Attention:  concern,
 
+		Architecture:  architectureOf(n),
 		OneController: n.Version != "" && cluster.Lacking(n.Features, []cluster.Feature{cluster.FeatureControllers}) != "",
 	}
 }
@@ -266,4 +267,12 @@ func cpuOf(path string, vcpus float64, problems *cluster.Problems) cluster.CPU {
 		return 0
 	}
 	return cluster.CPU(milli)
+}
+
+// architectureOf is empty for a node that has not reported yet.
+func architectureOf(n cluster.Node) cluster.Architecture {
+	if len(n.Kinds) == 0 {
+		return n.Architecture
+	}
+	return n.Architecture.OrDefault()
 }

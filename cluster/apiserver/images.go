@@ -138,5 +138,7 @@ func imageOf(i controller.ImageUpload) api.Image {
 		Origin:     i.Origin,
 		Reason:     i.Reason,
 		Created:    i.Created,
+
+		Architecture: i.Architecture,
 	}
 }

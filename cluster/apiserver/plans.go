@@ -3,7 +3,6 @@ package apiserver
 import (
 	"cmp"
 	"context"
-	"runtime"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -38,7 +37,8 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.P
 		return api.Plan{}, err
 	}
 	found, err := s.planner().Plan(ctx, tenant, request)
-	shown := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}, Platform: "linux/" + runtime.GOARCH}
+	shown := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}}
+	shown.Architectures, shown.Platform = found.Architectures, "linux/"+string(cmp.Or(found.Architectures...).OrDefault())
 	var repositories []api.Applied
 	if len(body.Repositories) > 0 { // a comparison would confirm a guessed password
 		err = cmp.Or(callerOf(ctx).Check("update-repository", tenant), err)

@@ -151,6 +151,8 @@ func summaryOf(i cluster.Instance) string {
 	switch {
 	case i.Reason == "":
 		return ""
+	case i.Cause == cluster.CauseArchitecture:
+		return "its image is for another architecture"
 	case i.Cause.OfPull():
 		return "cannot pull its image"
 	case i.Cause == cluster.CauseGrant:

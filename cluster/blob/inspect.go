@@ -18,7 +18,7 @@ const (
 	headBytes = 4 * sector // enough for every signature
 )
 
-// inspect finds the format and sizes of an upload, and checks that instances can start from it.
+// inspect finds the format, architecture and sizes of an upload, and checks that it is usable.
 // image has what the uploader announced, and limit bounds what an archive unpacks to.
 func inspect(ctx context.Context, file io.ReaderAt, image cluster.Image, limit int64) (cluster.Image, error) {
 	head := make([]byte, min(image.Bytes, headBytes))
@@ -35,7 +35,7 @@ func inspect(ctx context.Context, file io.ReaderAt, image cluster.Image, limit i
 		image.Format = cluster.FormatQcow2
 	case wanted == cluster.FormatRaw: // a disk may begin with anything
 	case isTar(head):
-		image.Format, image.UnpackedBytes, err = inspectTar(ctx, file, image.Bytes, limit, wanted)
+		image, err = inspectTar(ctx, file, image, limit)
 	default:
 		image.Format, err = cluster.FormatRaw, foreign(head)
 	}
@@ -50,6 +50,9 @@ func inspect(ctx context.Context, file io.ReaderAt, image cluster.Image, limit i
 		if image.Bytes == 0 || image.Bytes%sector != 0 {
 			err = fmt.Errorf("%w: the content is not a qcow2 file or a tar archive, and not a raw disk either: a disk has whole sectors of %d bytes, and this has %d bytes (is it cut off?)", cluster.ErrInvalid, sector, image.Bytes)
 		}
+	}
+	if err == nil && image.Format.Suits(cluster.KindVM) && image.Architecture == "" {
+		image.Architecture = diskArchitecture(file, image)
 	}
 	return image, err
 }
@@ -98,35 +101,68 @@ func isTar(head []byte) bool {
 
 // inspectTar tells a container image from a file system. An uploader who asks for FormatTar gets
 // the files as they are, whatever their layout, because they may be meant for a volume.
-func inspectTar(ctx context.Context, file io.ReaderAt, size, limit int64, wanted cluster.ImageFormat) (format cluster.ImageFormat, unpacked int64, err error) {
-	if err := ended(io.NewSectionReader(file, 0, size)); err != nil {
-		return "", 0, err
+func inspectTar(ctx context.Context, file io.ReaderAt, image cluster.Image, limit int64) (cluster.Image, error) {
+	if err := ended(io.NewSectionReader(file, 0, image.Bytes)); err != nil {
+		return image, err
 	}
-	if wanted != cluster.FormatTar {
-		image, err := imagearchive.Open(ctx, file, size)
-		if err == nil {
-			unpacked, err = image.Check(ctx, limit)
-			if wanted == cluster.FormatOCIArchive { // docker save writes both layouts in one
-				return wanted, unpacked, err
-			}
-			return image.Format, unpacked, err
+	layered, err := inspectVariants(ctx, file, image, limit)
+	asFiles := image.Format == cluster.FormatTar
+	switch {
+	case !asFiles && !errors.Is(err, imagearchive.ErrNoImage):
+		if image.Format == cluster.FormatOCIArchive { // docker save writes both layouts in one
+			layered.Format = image.Format
 		}
-		if !errors.Is(err, imagearchive.ErrNoImage) {
-			return "", 0, err
-		}
-	}
-	files, err := imagearchive.ReadFileSystem(ctx, file, size, limit)
-	if err == nil && wanted != cluster.FormatTar {
-		err = files.CheckRoot()
-	}
-	if err == nil && wanted == cluster.FormatTar {
+		return layered, err
+	case asFiles && layered.Format == cluster.FormatOCIArchive:
 		// Nodes unpack the layers of an OCI archive in any case (imagearchive.OpenUpload).
-		if image, failed := imagearchive.Open(ctx, file, size); failed == nil && image.Format == cluster.FormatOCIArchive {
-			unpacked, err = image.Check(ctx, limit)
+		if err != nil {
+			return image, err
 		}
-		err = cmp.Or(context.Cause(ctx), err)
+		image = layered
 	}
-	return cluster.FormatTar, max(files.Unpacked, unpacked), err
+	files, err := imagearchive.ReadFileSystem(ctx, file, image.Bytes, limit)
+	if err == nil && !asFiles {
+		err = files.CheckRoot(image.Architecture)
+	}
+	image.Format, image.UnpackedBytes = cluster.FormatTar, max(files.Unpacked, image.UnpackedBytes)
+	image.Architecture = cmp.Or(image.Architecture, files.Architecture())
+	return image, err
+}
+
+// inspectVariants checks the container image that an archive has for each architecture, or for the
+// declared one. One usable variant is enough, because an index may list others without their
+// layers; the result then names its architecture, so no node gets an unchecked variant.
+func inspectVariants(ctx context.Context, file io.ReaderAt, image cluster.Image, limit int64) (cluster.Image, error) {
+	var usable []cluster.Architecture
+	var failure error
+	for _, a := range cluster.Architectures() {
+		if !image.Architecture.Allows(a) {
+			continue
+		}
+		var unpacked int64
+		variant, err := imagearchive.OpenFor(ctx, file, image.Bytes, a)
+		if errors.Is(err, imagearchive.ErrNoImage) {
+			return image, err
+		} else if err == nil {
+			image.Format = variant.Format
+			unpacked, err = variant.Check(ctx, limit)
+		}
+		switch {
+		case err == nil:
+			usable, image.UnpackedBytes = append(usable, a), max(image.UnpackedBytes, unpacked)
+		case !errors.Is(err, cluster.ErrInvalid):
+			return image, err
+		case failure == nil, cluster.CauseOf(failure) == cluster.CauseArchitecture && cluster.CauseOf(err) == "":
+			failure = err
+		}
+	}
+	if len(usable) == 0 {
+		return image, failure
+	}
+	if image.Architecture = usable[0]; len(usable) == len(cluster.Architectures()) {
+		image.Architecture = cluster.AnyArchitecture
+	}
+	return image, nil
 }
 
 // ended checks for the blocks of zeros at the end of an archive, because it may have been cut off

@@ -98,6 +98,14 @@ func (h qcow2Header) check(size int64) error {
 	return nil
 }
 
+// placeOf returns the position in the file that an L2 entry points to.
+func (h qcow2Header) placeOf(entry uint64) uint64 {
+	if entry&compressedEntry != 0 {
+		return entry & (1<<(62-(h.clusterBits-8)) - 1)
+	}
+	return entry & offsetMask
+}
+
 // qcow2Walk checks every position in the tables.
 type qcow2Walk struct {
 	ctx    context.Context //nolint:containedctx // of one walk
@@ -148,11 +156,7 @@ func (w *qcow2Walk) data(table []byte) error {
 		step = 16
 	}
 	for at := 0; at < len(table); at += step {
-		entry := binary.BigEndian.Uint64(table[at:])
-		place := entry & offsetMask
-		if entry&compressedEntry != 0 {
-			place = entry & (1<<(62-(w.header.clusterBits-8)) - 1)
-		}
+		place := w.header.placeOf(binary.BigEndian.Uint64(table[at:]))
 		if place != 0 && place >= w.size {
 			return w.cutOff(place)
 		}

@@ -132,7 +132,7 @@ func TestCompleteDetectsFormat(t *testing.T) {
 				t.Fatal(err)
 			}
 			want := cluster.ImageContent{ID: upload, Digest: digestOf(test.data), Format: test.want, Bytes: int64(len(test.data)), DiskBytes: test.disk}
-			if got.Content() != want {
+			if want.Architecture = got.Architecture; got.Content() != want {
 				t.Errorf("found %+v, want %+v", got, want)
 			}
 			content, err := s.Open(got.Digest)

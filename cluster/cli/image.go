@@ -37,6 +37,7 @@ archive, or what docker save writes. The same command resumes an interrupted upl
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the image, instead of the argument"},
 			&cli.StringFlag{Name: "visibility", Destination: &visibility, Usage: "`VISIBILITY`: private (default); operators can use public or internal"},
 			&cli.StringFlag{Name: "format", Destination: &format, Usage: "`FORMAT` of the file: " + strings.Join(imageFormats(), ", ")},
+			&cli.StringFlag{Name: "arch", Destination: (*string)(&request.Architecture), Usage: "`ARCHITECTURE` of the image: amd64 or arm64 (default: detected)"},
 			&cli.StringFlag{Name: "digest", Destination: &request.Digest, Usage: "verify the file against this SHA-256 or SHA-512 `DIGEST`"},
 		},
 		Action: func(run *cli.Context) error {

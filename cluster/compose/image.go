@@ -37,13 +37,23 @@ func (t *translator) findBuilders() {
 	}
 }
 
+// Platform is the architecture that a service asks for. It becomes a requirement of its workload
+// only in a cluster that has a choice, because files often name that of their author's machine.
+type Platform struct {
+	Service      string // in the Compose file
+	Workload     string
+	Architecture cluster.Architecture
+}
+
+var architectures = map[string]cluster.Architecture{"amd64": cluster.AMD64, "x86_64": cluster.AMD64, "arm64": cluster.ARM64, "aarch64": cluster.ARM64}
+
 var nodePlatform = lazyregexp.New(`^(linux|(linux/)?(amd64|x86_64|arm64|aarch64)(/v[0-9]+)?)?$`)
 
 func (s *service) image() {
-	if !nodePlatform.MatchString(strings.ToLower(s.Platform)) {
+	if found := nodePlatform.FindStringSubmatch(strings.ToLower(s.Platform)); found == nil {
 		s.refuse("platform", "nodes run linux/amd64 or linux/arm64, and not %.40q; use an image for those, or a VM", s.Platform)
-	} else if s.Platform != "" {
-		s.ignore("platform", "images are pulled and built for the nodes' architecture")
+	} else if name := found[3]; name != "" {
+		s.t.out.Platforms = append(s.t.out.Platforms, Platform{s.Name, s.t.serviceNames[s.Name], architectures[name]})
 	}
 	builder := s.t.builders[fullTag(s.Image)]
 	if s.Build != nil && !reflect.DeepEqual(s.Build, s.t.Services[builder].Build) {

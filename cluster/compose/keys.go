@@ -62,7 +62,7 @@ var rules = []rule{
 	{supported, inService, "scale", "`count`"},
 	{supported, inService, "cpus cpu_count cpu_quota cpu_period mem_limit mem_reservation pids_limit", "`requirements`"},
 	{supported, inService, "pull_policy", "`missing`, `never` and `build`; others are `missing`, with a note"},
-	{supported, inService, "platform", "amd64 and arm64 mean the nodes' architecture, with a note; others are refused"},
+	{supported, inService, "platform", "amd64 or arm64 selects such nodes, and is ignored with a note if there are none; others are refused"},
 	{supported, inService, "security_opt", "`no-new-privileges`; `label` and `unconfined` are ignored with a note, and profiles are refused"},
 	{supported, inService, "network_mode ipc cgroup isolation", "only Docker's default, such as `bridge` or `private`; others are refused"},
 	{supported, inService, "devices gpus", "`devices`, with [grants](compose-hardware.md)"},

@@ -52,6 +52,8 @@ type Project struct {
 	Secrets   []Secret
 	Externals []External
 	Watches   []Watch
+	// Platforms lists the services that ask for an architecture.
+	Platforms []Platform
 	// FolderVolumes names the volumes that stand for mounted folders and files.
 	FolderVolumes []string
 	// Replaced maps the volumes whose place grants take to their paths.

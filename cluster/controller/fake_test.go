@@ -90,6 +90,8 @@ type fakeNode struct {
 	snapshots  bool
 	mesh       payload.Mesh
 	closedPort bool // WireGuard gets no answers
+
+	architecture cluster.Architecture
 }
 
 type fakeInstance struct {
@@ -536,6 +538,8 @@ func (f *fakeCluster) status(node *fakeNode) payload.NodeStatus {
 		addresses = append(addresses, node.underlay)
 	}
 	return payload.NodeStatus{
+		Architecture: node.architecture,
+
 		Faults: node.faults, Addresses: addresses, Mesh: node.meshStatus(), MeshVersion: node.mesh.Version,
 		Hostname: "node-" + node.id[len(node.id)-2:], Roles: node.roles, Kinds: []cluster.Kind{cluster.KindContainer, cluster.KindVM, cluster.KindCNCI},
 		Underlay: []netip.Addr{node.underlay}, Capacity: cluster.Resources{CPU: 8000, MemoryMiB: 8192}, Labels: node.labels,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -123,11 +124,16 @@ func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image clust
 	stored := false
 	err := blobs.Complete(ctx, image, c.maxImage, func(found cluster.Image) error {
 		stored = true
+		architecture, err := settleArchitecture(c.store.Latest(), image, found)
+		if err != nil {
+			return err
+		}
 		return change(func(i *cluster.Image) {
 			i.State, i.Holder, i.Reason = cluster.ImageActive, "", ""
 			if c.mirror != nil {
 				i.State, i.Holder = cluster.ImageUploading, c.mirror.Address()
 			}
+			i.Architecture = architecture
 			i.Digest, i.Format, i.DiskBytes, i.UnpackedBytes = found.Digest, found.Format, found.DiskBytes, found.UnpackedBytes
 		})
 	})
@@ -142,4 +148,21 @@ func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image clust
 	}
 	failed := change(func(i *cluster.Image) { i.Reason = state.Clip(err.Error()) })
 	return ImageUpload{Image: image}, cmp.Or(failed, fmt.Errorf("image %q: %w", image.Name, err))
+}
+
+// settleArchitecture returns the architecture of a checked upload. It refuses a container image
+// that no node runs, unless the uploader has declared its architecture. Disks and plain files are
+// accepted, because they may be meant for a volume.
+func settleArchitecture(r store.Reader, announced, found cluster.Image) (cluster.Architecture, error) {
+	nodes := state.Architectures(r, func(cluster.Node) bool { return true })
+	switch a := found.Architecture; {
+	case len(nodes) != 1:
+		return a.OrDefault(), nil
+	case a.Allows(nodes[0]), announced.Architecture != "", announced.Format == cluster.FormatTar, found.Format.Suits(cluster.KindVM):
+		return cmp.Or(a, nodes[0]), nil
+	default:
+		err := fmt.Errorf("%w: the image is for linux/%s, and all nodes are %s; get that variant with `%s`, or add --arch %[2]s if such a node will join",
+			cluster.ErrInvalid, a, nodes[0], imagearchive.CopyCommand(nodes[0]))
+		return "", cluster.WithCause(err, cluster.CauseArchitecture)
+	}
 }

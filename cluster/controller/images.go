@@ -114,6 +114,8 @@ func (c *Controller) newImage(scope string, request ImageRequest) (cluster.Image
 		Digest:     request.Digest,
 		Origin:     request.Origin,
 		Created:    time.Now().UTC(),
+
+		Architecture: request.Architecture,
 	}
 	return image, c.validateImage(image)
 }
@@ -140,6 +142,7 @@ func (c *Controller) validateImage(image cluster.Image) error {
 	problems.AddIf(image.Digest != "" && !cluster.ValidDigest(image.Digest), "digest", "%q is not sha256: and 64 hexadecimal digits in lower case, as sha256sum prints them", image.Digest)
 	problems.AddIf(image.Bytes <= 0, "bytes", "must be the size of the file, and greater than 0")
 	problems.AddProject(image.Project)
+	image.Architecture.Check("architecture", &problems)
 	switch image.Visibility {
 	case cluster.Private:
 		problems.AddIf(image.Tenant == Operator, "visibility", "a private image belongs to a tenant; act as that tenant to create it")

@@ -68,7 +68,7 @@ func (t *Trial) AssumeImage(request ImageRequest) error {
 	if err := problems.Err(); err != nil {
 		return err
 	}
-	image.State = cluster.ImageActive
+	image.State, image.Architecture = cluster.ImageActive, cmp.Or(image.Architecture, cluster.AnyArchitecture)
 	if err := t.freeName(image); err != nil {
 		return err
 	}

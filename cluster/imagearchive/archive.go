@@ -55,6 +55,12 @@ type layer struct {
 
 // Open finds the image in an archive. From a multi-platform index it takes this machine's image.
 func Open(ctx context.Context, file io.ReaderAt, size int64) (*Image, error) {
+	return OpenFor(ctx, file, size, cluster.Architecture(runtime.GOARCH))
+}
+
+// OpenFor is [Open] for a node of the given architecture. If the archive has only images for
+// others, the error has cluster.CauseArchitecture.
+func OpenFor(ctx context.Context, file io.ReaderAt, size int64, a cluster.Architecture) (*Image, error) {
 	all, err := list(ctx, io.NewSectionReader(file, 0, size))
 	if err != nil {
 		return nil, err
@@ -65,10 +71,14 @@ func Open(ctx context.Context, file io.ReaderAt, size int64) (*Image, error) {
 		if len(saved) > 1 {
 			return nil, invalid("the archive holds %d images; save a single one with `docker save IMAGE:TAG -o image.tar`", len(saved))
 		}
-		return all.image(cluster.FormatDockerArchive, saved[0].Config, saved[0].Layers)
+		image, err := all.image(cluster.FormatDockerArchive, saved[0].Config, saved[0].Layers)
+		if err == nil && !RunsOn(image.platform, a) {
+			return nil, wrongPlatform(image.platform.OS+"/"+image.platform.Architecture, a)
+		}
+		return image, err
 	}
 	if all.find(oci.ImageLayoutFile) != nil && all.find(oci.ImageIndexFile) != nil {
-		return all.ociImage()
+		return all.ociImage(a)
 	}
 	return nil, ErrNoImage
 }
@@ -200,17 +210,23 @@ func (m members) image(format cluster.ImageFormat, configName string, layerNames
 	return image, nil
 }
 
-// copyCommand writes an archive that this machine runs.
-const copyCommand = "skopeo --override-os linux --override-arch " + runtime.GOARCH + " copy docker://IMAGE oci-archive:image.tar"
+// copyCommand writes an archive of a registry's image.
+const copyCommand = "skopeo --override-os linux copy docker://IMAGE oci-archive:image.tar"
 
-// runsHere accepts a platform that is not stated, as the engine does.
-func runsHere(p oci.Platform) bool {
-	return slices.Contains([]string{"", "linux"}, p.OS) &&
-		(p.Architecture == "" || p.Architecture == runtime.GOARCH || p.Architecture == "386" && runtime.GOARCH == "amd64")
+// CopyCommand returns a command that writes an archive of a registry's image for an architecture.
+func CopyCommand(a cluster.Architecture) string {
+	return strings.Replace(copyCommand, " copy ", " --override-arch "+string(a)+" copy ", 1)
 }
 
-func wrongPlatform(platforms string) error {
-	return invalid("the image is for %.200s, and this cluster runs linux/%s; get that variant with `%s`", platforms, runtime.GOARCH, copyCommand)
+// RunsOn reports whether nodes of an architecture run images of a platform. It accepts a platform
+// that is not stated, as the engine does.
+func RunsOn(p oci.Platform, a cluster.Architecture) bool {
+	return slices.Contains([]string{"", "linux"}, p.OS) &&
+		(p.Architecture == "" || p.Architecture == string(a) || p.Architecture == "386" && a == cluster.AMD64)
+}
+
+func wrongPlatform(platforms string, a cluster.Architecture) error {
+	return cluster.WithCause(invalid("the image is for %.200s, and not for linux/%s; get that variant with `%s`", platforms, a, CopyCommand(a)), cluster.CauseArchitecture)
 }
 
 func invalid(format string, args ...any) error {

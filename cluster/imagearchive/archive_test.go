@@ -38,7 +38,7 @@ func check(ctx context.Context, data []byte) (*imagearchive.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, files.CheckRoot()
+	return nil, files.CheckRoot("")
 }
 
 func untar(t *testing.T, data []byte) Files {

@@ -7,11 +7,13 @@ import (
 	"encoding/binary"
 	"io"
 	"path"
-	"runtime"
 	"slices"
 	"strings"
 
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // FileSystem is what a plain tar archive holds.
@@ -21,10 +23,10 @@ type FileSystem struct {
 	top      string // the only name at the top level
 	tops     int    // 0, 1, or 2 for more
 	marks    map[string]bool
-	disk     string      // a member that looks like a VM's disk
-	programs bool        // it has an executable file
-	native   bool        // it has a program for this machine
-	foreign  elf.Machine // of a program for another one
+	disk     string                       // a member that looks like a VM's disk
+	programs bool                         // it has an executable file
+	native   map[cluster.Architecture]int // counts the programs for each
+	foreign  elf.Machine                  // of a program that no node runs
 }
 
 // marks are the members that give a layout away. A * stands for any directory at the top level.
@@ -35,16 +37,32 @@ var marks = []string{
 
 var diskSuffixes = []string{".raw", ".img", ".qcow2", ".vmdk", ".vdi", ".vhd", ".vhdx"}
 
-// machines are the ELF machines that each architecture executes.
-var machines = map[string][]elf.Machine{
-	"amd64": {elf.EM_X86_64, elf.EM_386},
-	"arm64": {elf.EM_AARCH64, elf.EM_ARM},
+// ProgramHeader is the beginning of an ELF file, up to its machine (elf(5)).
+type ProgramHeader [20]byte
+
+// ReadProgramHeader returns false for a file that is not ELF.
+func ReadProgramHeader(file io.Reader) (h ProgramHeader, isELF bool) {
+	_, err := io.ReadFull(file, h[:])
+	return h, err == nil && string(h[:4]) == elf.ELFMAG
+}
+
+func (h ProgramHeader) machine() elf.Machine {
+	if elf.Data(h[elf.EI_DATA]) == elf.ELFDATA2MSB {
+		return elf.Machine(binary.BigEndian.Uint16(h[18:]))
+	}
+	return elf.Machine(binary.LittleEndian.Uint16(h[18:]))
+}
+
+// Architecture returns that of the nodes that execute the program; empty if none do.
+func (h ProgramHeader) Architecture() cluster.Architecture {
+	a, _ := arch.OfELF(h.machine())
+	return cluster.Architecture(a.Name)
 }
 
 // ReadFileSystem reads the headers of a tar archive. It refuses one that unpacks to more than limit
 // bytes.
 func ReadFileSystem(ctx context.Context, file io.ReaderAt, size, limit int64) (*FileSystem, error) {
-	f, total := &FileSystem{marks: map[string]bool{}}, &tally{limit: limit}
+	f, total := &FileSystem{marks: map[string]bool{}, native: map[cluster.Architecture]int{}}, &tally{limit: limit}
 	err := walk(ctx, io.NewSectionReader(file, 0, size), func(header *tar.Header, content io.Reader) error {
 		if header.Typeflag != tar.TypeXGlobalHeader {
 			f.note(header, content)
@@ -73,28 +91,35 @@ func (f *FileSystem) note(header *tar.Header, content io.Reader) {
 		f.disk = name
 		return
 	}
-	if header.Mode&0o111 == 0 || f.native {
+	if header.Mode&0o111 == 0 {
 		return
 	}
 	f.programs = true
-	var head [20]byte
-	if _, err := io.ReadFull(content, head[:]); err != nil || string(head[:4]) != elf.ELFMAG {
-		return
-	}
-	machine := elf.Machine(binary.LittleEndian.Uint16(head[18:]))
-	if elf.Data(head[elf.EI_DATA]) == elf.ELFDATA2MSB {
-		machine = elf.Machine(binary.BigEndian.Uint16(head[18:]))
-	}
-	if own, known := machines[runtime.GOARCH]; !known || slices.Contains(own, machine) {
-		f.native = true
-	} else {
-		f.foreign = machine
+	switch head, isELF := ReadProgramHeader(content); {
+	case !isELF:
+	case head.Architecture() == "":
+		f.foreign = head.machine()
+	default:
+		f.native[head.Architecture()]++
 	}
 }
 
-// CheckRoot refuses an archive that is evidently not a root file system for this machine, and says
-// how to convert it.
-func (f *FileSystem) CheckRoot() error {
+// Architecture returns that of the archive's programs, or cluster.AnyArchitecture without any. If
+// it has both, arm64 needs a clear majority: a root file system for arm64 may hold an emulator,
+// and a bundle may have two ARM builds for each x86 one.
+func (f *FileSystem) Architecture() cluster.Architecture {
+	switch {
+	case len(f.native) == 0:
+		return cluster.AnyArchitecture
+	case f.native[cluster.ARM64] > 2*f.native[cluster.AMD64]:
+		return cluster.ARM64
+	}
+	return cluster.AMD64
+}
+
+// CheckRoot refuses an archive that is evidently not a root file system, or not one for the
+// declared architecture, and says how to convert it.
+func (f *FileSystem) CheckRoot(declared cluster.Architecture) error {
 	const anyway = " (--format tar takes it as it is)"
 	m, nested := f.marks, f.tops == 1 && f.top != "usr"
 	switch {
@@ -114,9 +139,11 @@ func (f *FileSystem) CheckRoot() error {
 		return invalid("the archive comes from docker save but has no usable manifest.json; save the image again with `docker save IMAGE:TAG -o image.tar`" + anyway)
 	case nested && (m["*/bin/sh"] || m["*/usr/bin/sh"] || m["*/etc/os-release"]):
 		return invalid("the archive has its file system in a directory; repack it as root with `%.300s`"+anyway, repack(f.top))
-	case f.foreign != elf.EM_NONE && !f.native:
-		return invalid("the archive's programs are for %s, and this cluster runs %s; build them for that, or get an image with `%s`"+anyway,
-			strings.ToLower(strings.TrimPrefix(f.foreign.String(), "EM_")), runtime.GOARCH, copyCommand)
+	case declared != "" && len(f.native) > 0 && f.native[declared] == 0:
+		return invalid("the archive's programs are for %s, and not for %s; omit --arch, or build them for that"+anyway, f.Architecture(), declared)
+	case f.foreign != elf.EM_NONE && len(f.native) == 0:
+		return invalid("the archive's programs are for %s, and nodes are amd64 or arm64; build them for your nodes, or get an image with `%s`"+anyway,
+			strings.ToLower(strings.TrimPrefix(f.foreign.String(), "EM_")), CopyCommand(declared.OrDefault()))
 	}
 	return nil
 }

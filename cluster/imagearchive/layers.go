@@ -26,12 +26,9 @@ const (
 	maxWindow = 128 << 20
 )
 
-// Check checks that the image can run on this machine and that its layers are intact. It returns
+// Check checks that the image is within the limits and that its layers are intact. It returns
 // how many bytes the layers unpack to, and gives up as soon as they exceed limit.
 func (i *Image) Check(ctx context.Context, limit int64) (unpacked int64, err error) {
-	if !runsHere(i.platform) {
-		return 0, wrongPlatform(i.platform.OS + "/" + i.platform.Architecture)
-	}
 	if len(i.layers) > MaxLayers {
 		return 0, invalid("the image has %d layers, and the limit is %d; flatten it with `docker export $(docker create IMAGE) -o image.tar`", len(i.layers), MaxLayers)
 	}

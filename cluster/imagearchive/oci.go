@@ -2,7 +2,6 @@ package imagearchive
 
 import (
 	"path"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -25,12 +24,13 @@ type document struct {
 // search walks the indexes of an OCI image layout.
 type search struct {
 	members
+	wanted  cluster.Architecture
 	read    int
-	foreign []string // platforms that do not run here
+	foreign []string // platforms that do not run on it
 }
 
-func (m members) ociImage() (*Image, error) {
-	s := &search{members: m}
+func (m members) ociImage(a cluster.Architecture) (*Image, error) {
+	s := &search{members: m, wanted: a}
 	found, err := s.below(oci.ImageIndexFile)
 	switch {
 	case err != nil:
@@ -39,12 +39,12 @@ func (m members) ociImage() (*Image, error) {
 		return found, nil
 	case s.foreign != nil:
 		slices.Sort(s.foreign)
-		return nil, wrongPlatform(strings.Join(slices.Compact(s.foreign), ", "))
+		return nil, wrongPlatform(strings.Join(slices.Compact(s.foreign), ", "), a)
 	}
 	return nil, invalid("the archive holds no container image; make it with `%s`", copyCommand)
 }
 
-// below returns the image for this machine in a manifest or an index; nil if there is none.
+// below returns the wanted image in a manifest or an index; nil if there is none.
 func (s *search) below(name string) (*Image, error) {
 	if s.read++; s.read > maxManifests {
 		return nil, invalid("the archive has more than %d manifests; copy one image with `%s`", maxManifests, copyCommand)
@@ -66,9 +66,9 @@ func (s *search) below(name string) (*Image, error) {
 		case err != nil:
 			return nil, err
 		case image == nil:
-		case best == nil || rank(image) > rank(best):
+		case best == nil || s.rank(image) > s.rank(best):
 			best = image
-		case rank(image) == rank(best) && !slices.Equal(image.config, best.config) && name == oci.ImageIndexFile:
+		case s.rank(image) == s.rank(best) && !slices.Equal(image.config, best.config) && name == oci.ImageIndexFile:
 			return nil, invalid("the archive holds several images; copy one with `skopeo copy oci-archive:FILE:NAME oci-archive:image.tar`")
 		}
 	}
@@ -93,19 +93,19 @@ func (s *search) manifest(found document) (*Image, error) {
 	return image, nil
 }
 
-// accepts says whether a platform runs here, and notes one that does not.
+// accepts says whether a platform is wanted, and notes one that is not.
 func (s *search) accepts(p oci.Platform) bool {
 	// BuildKit gives attestations the platform unknown/unknown.
-	if !runsHere(p) && p.OS != "unknown" {
+	if !RunsOn(p, s.wanted) && p.OS != "unknown" {
 		s.foreign = append(s.foreign, p.OS+"/"+p.Architecture)
 	}
-	return runsHere(p)
+	return RunsOn(p, s.wanted)
 }
 
-// rank prefers this machine's own architecture, and its baseline, which every node can run.
-func rank(image *Image) int {
+// rank prefers the wanted architecture itself, and its baseline, which every node can run.
+func (s *search) rank(image *Image) int {
 	switch {
-	case image.platform.Architecture != runtime.GOARCH:
+	case image.platform.Architecture != string(s.wanted):
 		return 0
 	case !slices.Contains([]string{"", "v1", "v8"}, image.platform.Variant):
 		return 1

@@ -33,7 +33,8 @@ func File(ctx context.Context, c *client.Client, request api.CreateImage, file i
 // begun returns the image of that name if an upload of the same content was interrupted.
 func begun(ctx context.Context, c *client.Client, request api.CreateImage, exists error) (api.Image, error) {
 	image, err := c.Image(ctx, request.Name)
-	if err != nil || image.State != cluster.ImageUploading || image.Digest != request.Digest || image.Bytes != request.Bytes {
+	if err != nil || image.State != cluster.ImageUploading || image.Digest != request.Digest || image.Bytes != request.Bytes ||
+		request.Architecture != "" && image.Architecture != request.Architecture {
 		return api.Image{}, exists
 	}
 	return image, nil

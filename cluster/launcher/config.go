@@ -84,6 +84,8 @@ type Config struct {
 	Hostname string            // default os.Hostname
 	Version  string            // of the program, for people
 	Labels   map[string]string // that workloads may require of the node; fixed after New
+	// Architecture defaults to this program's. Only simulated nodes have another.
+	Architecture cluster.Architecture
 	// Capacity is what the node offers; each zero amount is read from the machine.
 	Capacity cluster.Resources
 	// ReserveMemoryMiB is subtracted from the machine's memory for the node's own needs.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -110,6 +111,8 @@ func (l *Launcher) status() (cluster.NodeState, payload.NodeStatus) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	status := payload.NodeStatus{
+		Architecture: cmp.Or(l.config.Architecture, cluster.Architecture(runtime.GOARCH)),
+
 		Hostname: l.config.Hostname, Roles: l.roles, Kinds: l.kinds(), Features: l.config.features(),
 		Capacity: l.config.Capacity, Allocated: l.allocated, Version: l.config.Version, Labels: l.config.Labels,
 		Storages: l.reach.shared, Unreached: l.reach.unreached, Addresses: condition.Addresses,

@@ -227,7 +227,7 @@ func (m *machine) failed(o outcome) action {
 				return action{wait: lastPause}
 			}
 			m.waiting = false
-			return m.fail(o.reason, o.failed == noRoom && !m.launched)
+			return m.fail(o.reason, (o.failed == noRoom || o.cause == cluster.CauseArchitecture) && !m.launched)
 		}
 		return action{wait: backoff(m.attempts)}
 	case look:

@@ -18,7 +18,7 @@ import (
 var Nodes = Noun[api.Node]{
 	Plural:  "nodes",
 	Name:    func(n api.Node) string { return n.Hostname },
-	Columns: "hostname, state, roles, kinds, labels, running, vcpus, memory, disk, load, underlay, seen, id, storages, not reached, reason",
+	Columns: "hostname, state, roles, kinds, labels, running, vcpus, memory, disk, load, underlay, seen, id, architecture, storages, not reached, reason",
 	Values: map[string]func(api.Node) string{
 		"reason":  nodeReason,
 		"running": func(n api.Node) string { return fmt.Sprintf("%d/%d", n.Running, n.Instances) },

@@ -163,6 +163,8 @@ var remedies = map[string]string{
 	"memory":    "Lower requirements.memory_mib, delete other instances, or ask an operator for more memory.",
 	"cpu":       "Lower requirements.vcpus, delete other instances, or ask an operator for more CPUs.",
 	"disk":      "Lower requirements.disk_mib, delete other instances, or ask an operator for more disk space.",
+
+	"architecture": "Use an image for the nodes' architecture, correct requirements.architecture, or ask an operator for such a node.",
 }
 
 // remedyFor returns the remedy for the last filter, which refused the nodes that came closest.

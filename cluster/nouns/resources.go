@@ -47,7 +47,7 @@ var Workloads = Noun[api.Workload]{
 	Name:    func(w api.Workload) string { return w.Name },
 	Columns: "name, kind, visibility, image, vcpus, memory, id, description",
 	Details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, files, secrets, vcpus, memory, shm, disk, pids, " +
-		"node, hostname, node labels, ports, security groups, together, spread, placement, privileged, new privileges, capabilities, drain, restart, on exit, stop grace, stop signal, health, init, ipv4 only, " +
+		"node, hostname, node labels, architecture, ports, security groups, together, spread, placement, privileged, new privileges, capabilities, drain, restart, on exit, stop grace, stop signal, health, init, ipv4 only, " +
 		containerKeys + ", created",
 	Optional: containerKeys + ", security groups",
 	Values: map[string]func(api.Workload) string{
@@ -64,6 +64,7 @@ var Workloads = Noun[api.Workload]{
 		"pids":         func(w api.Workload) string { return terminal.Text(w.Requirements.Pids) },
 		"node":         func(w api.Workload) string { return w.Requirements.Node },
 		"hostname":     func(w api.Workload) string { return w.Requirements.Hostname },
+		"architecture": func(w api.Workload) string { return string(w.Requirements.Architecture) },
 		"node labels":  func(w api.Workload) string { return terminal.Text(w.Requirements.Labels) },
 		"together":     func(w api.Workload) string { return w.Requirements.Together },
 		"spread":       func(w api.Workload) string { return w.Requirements.Spread },
@@ -99,8 +100,8 @@ func unlessRedacted(w api.Workload, value string) string {
 var Images = Noun[api.Image]{
 	Plural:  "images",
 	Name:    func(i api.Image) string { return i.Name },
-	Columns: "name, state, format, size, visibility, age, id, reason",
-	Details: "name, state, format, size, disk, visibility, project, tenant, digest, created, id, reason",
+	Columns: "name, state, format, size, visibility, age, id, architecture, reason",
+	Details: "name, state, format, architecture, size, disk, visibility, project, tenant, digest, created, id, reason",
 	Values: map[string]func(api.Image) string{
 		"state": ImageState,
 		"size":  uploadedOf,

@@ -50,7 +50,7 @@ func (s *Site) imageRoutes() {
 
 // uploaded returns the image that the upload form describes, as far as the form knows it.
 func uploaded(r *request) api.Image {
-	image := api.Image{Name: r.text("name"), Tenant: r.Tenant.ID, Visibility: cluster.Private}
+	image := api.Image{Name: r.text("name"), Tenant: r.Tenant.ID, Visibility: cluster.Private, Architecture: cluster.Architecture(r.text("architecture"))}
 	if r.Value("public") != "" {
 		image.Tenant, image.Visibility = "", cluster.Public
 	}
@@ -60,6 +60,7 @@ func uploaded(r *request) api.Image {
 func newImageForm(r *request) (page, error) {
 	image := uploaded(r)
 	words := append([]string{"create", "image", argument(image.Name, "NAME"), "--file", "FILE"}, flags("--digest", r.text("digest"))...)
+	words = append(words, flags("--arch", string(image.Architecture))...)
 	if image.Visibility == cluster.Public {
 		words = append(words, "--visibility", "public")
 	}

@@ -79,7 +79,7 @@ func receiveImage(r *request, body *uploadBody) (api.Image, error) {
 	defer cancel()
 	wanted := uploaded(r)
 	c := imagePages.clientFor(r, wanted)
-	created, err := c.CreateImage(ctx, api.CreateImage{Name: wanted.Name, Visibility: wanted.Visibility, Bytes: size, Digest: digest})
+	created, err := c.CreateImage(ctx, api.CreateImage{Name: wanted.Name, Visibility: wanted.Visibility, Bytes: size, Digest: digest, Architecture: wanted.Architecture})
 	if err != nil {
 		return api.Image{}, err
 	}

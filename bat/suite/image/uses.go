@@ -98,8 +98,11 @@ func inUse(ctx context.Context, t *bat.T) {
 
 func nodes(ctx context.Context, t *bat.T) {
 	all := slices.DeleteFunc(t.Nodes(ctx, cluster.Compute), func(n api.Node) bool {
-		return n.State != cluster.NodeReady || !slices.Contains(n.Kinds, cluster.KindContainer)
+		return n.State != cluster.NodeReady || !slices.Contains(n.Kinds, cluster.KindContainer) || !bat.RunsOurPrograms(n)
 	})
+	if len(all) == 0 {
+		t.Skipf("no ready node has this machine's architecture")
+	}
 	tenant := t.Tenant(ctx)
 	image := tenant.Image(ctx, api.CreateImage{Name: "program", Format: cluster.FormatTar}, program(t))
 	var created []api.Instance

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -65,13 +66,19 @@ func NewCluster(t testing.TB, options ...Option) *API {
 // AddNode starts another node in a cluster, and waits until it is ready and has reported its name.
 func (a *API) AddNode() {
 	a.t.Helper()
+	a.AddNodeOf(cluster.Architecture(runtime.GOARCH))
+}
+
+// AddNodeOf is AddNode for a node of an architecture.
+func (a *API) AddNodeOf(architecture cluster.Architecture) {
+	a.t.Helper()
 	ready := func() int {
 		nodes, err := a.Controller.Nodes(a.t.Context())
 		must(a.t, err)
 		return len(slices.DeleteFunc(nodes, func(n cluster.Node) bool { return n.State != cluster.NodeReady || n.Hostname == "" }))
 	}
 	before := ready()
-	a.launch(a.hub)
+	a.launch(a.hub, architecture)
 	a.Until("the node is ready", func() bool { return ready() > before })
 }
 
@@ -121,10 +128,11 @@ const Clinging = "clinging"
 const (
 	Unpullable = "unpullable" // the registry does not answer
 	Denied     = "denied"     // it wants a login
+	NotFor     = "not-"       // it lacks the architecture that follows; "not-any" lacks all
 )
 
 // launch runs a launcher for both roles, in zone a.
-func (a *API) launch(hub string) {
+func (a *API) launch(hub string, architecture cluster.Architecture) {
 	a.t.Helper()
 	certificate := a.issue(certs.Node(ssntp.NewID(), ssntp.RoleAgent|ssntp.RoleNetAgent))
 	link, err := launcher.NewLink(a.peer(hub, certificate, nil))
@@ -144,12 +152,15 @@ func (a *API) launch(hub string) {
 	machines := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindVM, Failures: []simulate.Failure{
 		{Name: Clinging + "*", Step: simulate.Detach, Err: fmt.Errorf("%w: the guest does not let go of it", cluster.ErrConflict), Times: 1},
 	}}))
+	foreign := cluster.WithCause(fmt.Errorf("%w: no image for %s", cluster.ErrInvalid, architecture), cluster.CauseArchitecture)
 	containers := simulate.New(simulate.NewEngine(simulate.Config{Failures: []simulate.Failure{
 		{Name: Unpullable + "*", Step: simulate.Create, Err: cluster.WithCause(cluster.ErrUnavailable, cluster.CausePull)},
+		{Name: NotFor + string(architecture) + "*", Step: simulate.Create, Err: foreign},
+		{Name: NotFor + "any*", Step: simulate.Create, Err: foreign},
 		{Name: Denied + "*", Step: simulate.Create, Err: cluster.WithCause(cluster.ErrInvalid, cluster.CauseLogin)},
 	}}))
 	service, err := launcher.New(launcher.Config{
-		Link: link, Directory: a.t.TempDir(), Network: silentNetwork{}, Hostname: "simulated", Version: "test",
+		Link: link, Directory: a.t.TempDir(), Network: silentNetwork{}, Hostname: "simulated", Version: "test", Architecture: architecture,
 		Labels:     map[string]string{"zone": "a"},
 		Drivers:    []driver.Driver{containers, machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,

@@ -36,7 +36,7 @@ func (s *Supply) prebuilt(b compose.Build) bool {
 	switch {
 	case old.State != cluster.ImageActive, old.Project != "" && old.Project != s.name:
 		return false
-	case old.Project != "" && (s.renamed(b) || s.options.Pull && b.Pull == cluster.PullMissing && !b.Always):
+	case old.Project != "" && (s.renamed(b) || !s.suits(old, b.Image) || s.options.Pull && b.Pull == cluster.PullMissing && !b.Always):
 		return false
 	case s.options.NoBuild:
 		return true
@@ -101,10 +101,10 @@ func (s *Supply) prepareBuild(ctx context.Context, b compose.Build) error {
 	if err := s.needDocker(ctx); err != nil {
 		return cmp.Or(context.Cause(ctx), fmt.Errorf("that needs Docker on this machine, and %w; make it available, or %s", err, uploadByHand(b)))
 	}
-	if err := s.askPlatform(ctx); err != nil {
+	if err := s.choosePlatform(ctx, b.Image, b.Image); err != nil {
 		return err
 	}
-	c := s.newContent(b.Place, b.Image, cluster.FormatDockerArchive)
+	c := s.newImage(b.Place, b.Image)
 	if s.options.DryRun {
 		s.addUnknown(c)
 		return nil
@@ -142,7 +142,7 @@ func (d *docker) build(ctx context.Context, b compose.Build) (localImage, error)
 		args = append(args, "--build-arg="+name+"="+b.Args[name])
 	}
 	if err := d.show(ctx, input, slices.Concat(args, b.Flags, []string{"--label=" + imagearchive.BuildLabel + "=" + b.Image, "--", b.Context})...); err != nil {
-		return localImage{}, err
+		return localImage{}, d.explainBuild(ctx, err)
 	}
 	return d.inspectVariant(ctx, own)
 }

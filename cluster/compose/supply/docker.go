@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config/machine"
 	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -24,7 +23,7 @@ import (
 // docker runs the user's docker program, so that their context, builder and credentials apply.
 type docker struct {
 	machine  machine.Machine
-	platform string    // of the cluster, such as linux/amd64
+	platform string    // of the image being prepared, such as linux/amd64
 	output   io.Writer // of builds and pulls
 	pulled   []string  // names that the engine did not have before a pull
 	environ  []string  // extra variables, for build secrets
@@ -52,18 +51,6 @@ func (s *Supply) needDocker(ctx context.Context) error {
 	}
 	s.docker = d
 	return nil
-}
-
-// askPlatform asks the controller for the cluster's platform.
-func (s *Supply) askPlatform(ctx context.Context) error {
-	if s.docker.platform != "" {
-		return nil
-	}
-	plan, err := s.c.Plan(ctx, api.PlanRequest{})
-	if s.docker.platform = plan.Platform; err == nil && plan.Platform == "" {
-		return errors.New("the controller is too old for Compose projects; upgrade the cluster")
-	}
-	return err
 }
 
 func (d *docker) command(ctx context.Context, args ...string) *exec.Cmd {
@@ -189,7 +176,7 @@ func (s *Supply) offer(ctx context.Context, c *content, kind string, image local
 			"upgrade Docker, or remove the image and its base image, and try again", cluster.ErrUnavailable)
 	}
 	if image.platform() != s.docker.platform {
-		return fmt.Errorf("%w: the image is for %s, and the cluster runs %s; use an image that exists for that platform", cluster.ErrInvalid, image.platform(), s.docker.platform)
+		return fmt.Errorf("%w: the image is for %s, and the cluster runs %s; use an image that exists for that, or select other nodes with platform", cluster.ErrInvalid, image.platform(), s.docker.platform)
 	}
 	switch c.request.Origin = kind + image.fingerprint(); {
 	case s.reuse(c):

@@ -124,6 +124,7 @@ build*|pull*) test "$1" = pull -a -e offline && exit 1; test -e next || exit 1; 
 	for word; do case $word in --tag=*) cp next "$(file "${word#*=}")";; esac; done;;
 "image inspect") cat "$(file "$last")" 2>/dev/null || { echo "Error: No such image: $last" >&2; exit 1; };;
 "image rm") rm "$(file "$last")";;
+"version --format"*) cat native;;
 manifest*) cat manifest;;
 save*) cat archive;;
 esac

@@ -27,14 +27,14 @@ func Pull(ctx context.Context, c *client.Client, project *compose.Project, optio
 }
 
 func imagesOf(c *client.Client, p *compose.Project, options Options) *Supply {
-	return newSupply(c, &compose.Project{Identity: p.Identity, Files: p.Files, Builds: p.Builds, BuildEnv: p.BuildEnv}, options)
+	return newSupply(c, &compose.Project{Identity: p.Identity, Files: p.Files, Builds: p.Builds, BuildEnv: p.BuildEnv, Platforms: p.Platforms}, options)
 }
 
 // sendImages runs some steps of Prepare, and sends their uploads. It collects only superseded
 // uploads, because the steps that did not run may need the others.
 func (s *Supply) sendImages(ctx context.Context, steps ...func(context.Context) error) error {
 	defer s.Close()
-	for _, step := range slices.Insert(steps, 0, s.listImages) {
+	for _, step := range slices.Insert(steps, 0, s.listImages, s.preparePlatforms) {
 		if err := step(ctx); err != nil {
 			return err
 		}

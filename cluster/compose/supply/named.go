@@ -38,7 +38,7 @@ func (s *Supply) takesNamed(b compose.Build) bool {
 // prepareNamed supplies the image that a service names, and reports whether there is one.
 func (s *Supply) prepareNamed(ctx context.Context, b compose.Build) (found bool, err error) {
 	old := s.images[b.Image]
-	current := old.State == cluster.ImageActive && old.Project == s.name && !s.renamed(b)
+	current := old.State == cluster.ImageActive && old.Project == s.name && !s.renamed(b) && s.suits(old, b.Image)
 	pulls := b.Pull != cluster.PullNever && !s.options.NoPull
 	if !current {
 		switch w, err := s.c.Workload(ctx, b.Image); {
@@ -61,7 +61,7 @@ func (s *Supply) prepareNamed(ctx context.Context, b compose.Build) (found bool,
 		s.leaveToNodes(b)
 		return true, nil
 	}
-	if err := s.askPlatform(ctx); err != nil {
+	if err := s.choosePlatform(ctx, b.Image, b.Image); err != nil {
 		return false, err
 	}
 	local, err := s.docker.inspectVariant(ctx, b.Tag)
@@ -69,7 +69,7 @@ func (s *Supply) prepareNamed(ctx context.Context, b compose.Build) (found bool,
 		return false, err
 	}
 	taken, fits := err == nil, local.platform() == s.docker.platform
-	c := s.newContent(b.Place, b.Image, cluster.FormatDockerArchive)
+	c := s.newImage(b.Place, b.Image)
 	if pulls && (!fits || s.options.Pull) {
 		if s.options.DryRun {
 			s.addUnknown(c)

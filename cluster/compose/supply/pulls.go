@@ -68,7 +68,7 @@ func (s *Supply) preparePull(ctx context.Context, reference string) (string, err
 	if s.pin(name) != "" {
 		return name, s.restore("", name)
 	}
-	if old := s.images[name]; old.State == cluster.ImageActive && !s.options.SendImages && !s.options.Pull {
+	if old := s.images[name]; old.State == cluster.ImageActive && s.suits(old, reference) && !s.options.SendImages && !s.options.Pull {
 		s.keep(name)
 		return name, nil
 	}
@@ -85,10 +85,10 @@ func (s *Supply) preparePull(ctx context.Context, reference string) (string, err
 		s.say("note: the nodes will pull %s, because sending it needs Docker, and %v", reference, err)
 		return reference, nil
 	}
-	if err := s.askPlatform(ctx); err != nil {
+	if err := s.choosePlatform(ctx, name, reference); err != nil {
 		return "", err
 	}
-	c := s.newContent("", name, cluster.FormatDockerArchive)
+	c := s.newImage("", name)
 	image, err := s.docker.inspectVariant(ctx, reference)
 	if err != nil && !missing(err) {
 		return "", err
@@ -163,5 +163,5 @@ func (d *docker) variant(ctx context.Context, reference string) (string, error) 
 			return repository + "@" + m.Descriptor.Digest, nil
 		}
 	}
-	return "", fmt.Errorf("%w: it does not exist for %s, which the cluster runs; use another image", cluster.ErrInvalid, d.platform)
+	return "", fmt.Errorf("%w: it does not exist for %s, which the cluster runs; use another image, or select other nodes with platform", cluster.ErrInvalid, d.platform)
 }

@@ -53,6 +53,8 @@ type Supply struct {
 	options Options
 	docker  *docker // nil until it is needed
 
+	architectures []cluster.Architecture // of the nodes; nil until they are needed
+
 	// what the cluster has, by name
 	images  map[string]api.Image // the tenant's own
 	public  map[string]bool      // images
@@ -67,11 +69,11 @@ type Supply struct {
 
 // Prepare builds, packs and checks, and changes nothing in the cluster. The client acts for one
 // tenant. Prepare edits the project's manifest: it points workloads to the uploads of sent images,
-// and makes volumes large enough for their folders.
+// adds the architectures that they require, and makes volumes large enough for their folders.
 func Prepare(ctx context.Context, c *client.Client, project *compose.Project, options Options) (*Supply, error) {
 	s := newSupply(c, project, options)
 	// Builds come last, so that no cheaper refusal has to wait for them.
-	for _, step := range []func(context.Context) error{s.survey, s.check, s.prepareSecrets, s.prepareFolders, s.preparePulls, s.prepareBuilds, s.prepareCollection} {
+	for _, step := range []func(context.Context) error{s.survey, s.preparePlatforms, s.check, s.prepareSecrets, s.prepareFolders, s.preparePulls, s.prepareBuilds, s.prepareCollection} {
 		if err := step(ctx); err != nil {
 			s.Close()
 			return nil, fmt.Errorf("nothing was changed: %w", err)

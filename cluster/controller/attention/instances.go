@@ -180,6 +180,8 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 		}
 	case cluster.CausePull:
 		summary, next = "cannot pull its image", explain("Check the image's name and its registry")
+	case cluster.CauseArchitecture:
+		summary, next = "has an image for another architecture", explain("Use another image, or set requirements.architecture")
 	case cluster.CauseLogin:
 		summary, next = "was denied its image", explain("Check the image's name, or add a registry login")
 	case cluster.CauseNoNode:

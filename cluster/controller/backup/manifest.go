@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -103,6 +104,9 @@ func (in *importer) instance(i cluster.Instance) *cluster.Instance {
 		Network: i.Network,
 		DNSName: i.DNSName,
 	}
+	if slices.Contains(cluster.Architectures(), i.Architecture) {
+		kept.Architecture = i.Architecture
+	}
 	kept.Lineages = cluster.OwnLineages{Base: in.lineage(cmp.Or(i.Lineages.Base, i.ID)), Parts: i.Lineages.Parts}
 	in.AddIf(len(i.Lineages.Parts) > state.MaxOwnLineages, at+"lineages", "are too many")
 	for target, lineage := range i.Lineages.Parts {
@@ -119,6 +123,7 @@ func (in *importer) volume(at string, v cluster.Volume, i *cluster.Instance) clu
 		in.name(at+"name", v.Name)
 	}
 	v.Storage.Check(at+"storage", &in.Problems)
+	v.Architecture.Check(at+"architecture", &in.Problems)
 	in.AddIf(v.SizeMiB < 0 || v.SizeMiB > cluster.MaxVolumeMiB, at+"size_mib", "must be from 0 to %d", cluster.MaxVolumeMiB)
 	kept := cluster.Volume{
 		ID:        in.id(v.ID),
@@ -133,6 +138,8 @@ func (in *importer) volume(at string, v cluster.Volume, i *cluster.Instance) clu
 		Ephemeral: v.Ephemeral,
 		NoBackup:  v.NoBackup,
 		Lineage:   in.lineage(v.LineageID()),
+
+		Architecture: v.Architecture,
 	}
 	if i == nil {
 		return kept

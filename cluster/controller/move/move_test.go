@@ -221,6 +221,10 @@ func TestRefusals(t *testing.T) {
 		{node(2, func(n *cluster.Node) { n.Features = nil }), "n2 does not support moves; upgrade", true},
 		{node(2, func(n *cluster.Node) { n.Evacuated = true }), "`ciao uncordon n2`", true},
 		{node(2, func(n *cluster.Node) { n.Kinds = nil }), "unable to run its kind", true},
+		{func(f fixture) { // an upload of an earlier release
+			f.instance("db", func(i *cluster.Instance) { i.Image = &cluster.ImageContent{} })
+			node(2, func(n *cluster.Node) { n.Architecture = cluster.ARM64 })(f)
+		}, "of another architecture", true},
 		{node(2, func(n *cluster.Node) { n.Capacity.MemoryMiB = 99 }), "it needs 100 MiB of memory, and 99 MiB are free", true},
 		{other(func(r *cluster.Requirements) { r.MemoryMiB = 600 }), "and 400 MiB are free", true},
 		{other(func(r *cluster.Requirements) { r.Spread = "apart" }), "with another instance of its group", true},

@@ -163,6 +163,11 @@ func (t *targets) unsuitable(n cluster.Node) string {
 	case !n.Reaches(cluster.StorageCeph) && slices.ContainsFunc(t.set.snapshots, func(s cluster.Snapshot) bool { return slices.ContainsFunc(s.Parts, inCeph) }):
 		return "without access to the storage of its snapshots"
 	}
+	for _, s := range t.set.snapshots { // a VM is restored on the node of its snapshot
+		if i := s.Subject.Instance; i != nil && i.Kind == cluster.KindVM && len(t.members) == 0 && i.Architecture.OrDefault() != n.Architecture.OrDefault() {
+			return "of another architecture"
+		}
+	}
 	return t.rules.Obstacle(n)
 }
 

@@ -58,6 +58,8 @@ type Plan struct {
 
 	SecurityGroups, PrunedSecurityGroups []Step
 	Notes, Warnings                      []string
+
+	Architectures []cluster.Architecture // of the nodes that run containers, sorted
 }
 
 // Step describes a service, job or security group before its change, and that change.
@@ -84,7 +86,7 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 		len(request.Images) + len(request.Secrets) + len(request.Volumes) + len(request.Rollbacks) + len(request.SecurityGroups)
 	var before state.UsageRow
 	plan.Refusals, err = p.try(ctx, tenant, others, request.Instances, func(t *trial) {
-		plan = Plan{}
+		plan = Plan{Architectures: state.Architectures(t.Tx, func(n cluster.Node) bool { return slices.Contains(n.Kinds, cluster.KindContainer) })}
 		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
 		exposed := exposureOf(t.Tx, tenant)
 		p.rememberDeparted()

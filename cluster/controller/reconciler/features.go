@@ -8,14 +8,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// tooOld says why a node's version cannot start an instance; empty if it can. A node that has not
-// reported itself yet knows no feature.
+// tooOld says why a node's version or architecture cannot start an instance; empty if it can. A
+// node that has not reported itself knows no feature.
 func tooOld(view store.Reader, i cluster.Instance, node string) (why string, reported bool) {
 	n, _ := state.Nodes.Get(view, node)
 	lacks, reported := cluster.Lacking(n.Features, state.Needs(view, i)), len(n.Kinds) > 0
 	switch {
+	case lacks == "" && reported:
+		return wrongArchitecture(view, i, n), true
 	case lacks == "":
-		return "", reported
+		return "", false
 	case !reported:
 		return fmt.Sprintf("node %s has yet to report what it can run", node), false
 	}

@@ -229,7 +229,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 				return func() { r.claimants[node] = true; r.inspectAgain(node) }, nil // the other may be dead
 			}
 		}
-		after, verdict := record(known, node, report, r.node(node).leaving(), now)
+		after, verdict := record(known, node, limitRetry(tx, known, report), r.node(node).leaving(), now)
 		if report.Generation < known.Generation && report.State != cluster.Gone && supersededByRestore(tx, known, node) {
 			verdict = stray // it was placed back on its lost node
 		}
@@ -239,6 +239,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 		case removed:
 			return nil, removeInstance(tx, before)
 		case changed:
+			noteArchitecture(tx, known, &after)
 			entered, reason := after.State, after.Reason // so that after stays on the stack
 			if err := errors.Join(putInstance(tx, before, after), followInstance(tx, before, after)); err != nil {
 				return nil, err

@@ -107,7 +107,7 @@ func lastBusy(r store.Reader, s cluster.Service, now time.Time) (last time.Time)
 func membersOf(r store.Reader, service cluster.Service) (members []member) {
 	home := state.HomeOf(r, service)
 	for i := range state.Instances.By(r, state.ByService, service.ID) {
-		m := member{Instance: i, carries: canTakeNewRoot(r, i)}
+		m := member{Instance: i, carries: canTakeNewRoot(r, i), nodeArchitecture: state.NodeArchitecture(r, i.Node)}
 		if i.Node != "" && i.Revision != service.Current.Number {
 			m.lackingGrant = state.LackingGrant(r, i.Tenant, service.Current.Spec.Grants(), i.Node)
 		}

@@ -42,7 +42,7 @@ var changes = map[string]change{
 	"backup":                 relabel,
 	"security_groups":        relabel,
 
-	"requirements.architecture": replace,
+	"requirements.architecture": relabel, // changesTo replaces the instances on other nodes
 
 	"health": recheck,
 
@@ -168,6 +168,8 @@ func changesTo(to *cluster.Revision) func(*member) change {
 			known[i.Revision] = needed
 		}
 		switch {
+		case i.onOtherArchitecture(to.Recipe):
+			return replace
 		case needed == replace, i.Member.Pulls < to.Pulls, i.Member.Recreates < to.Recreates, state.CopiesOtherContent(to.Recipe, i.Member.VolumeImages):
 			if i.takesNewRoot(to.Recipe) {
 				return restart

@@ -24,12 +24,18 @@ type member struct {
 	canPull    bool // its node can pull an image before an instance needs it
 	carries    bool // its node can carry its VOLUME directories over to a new root
 
-	lackingGrant string // a grant of the current revision that its node lacks
+	lackingGrant     string               // a grant of the current revision that its node lacks
+	nodeArchitecture cluster.Architecture // empty without a node
 
 	needs       change // to run the current revision
 	awaited     int    // the routed port on which it has yet to answer during its trial
 	edited      bool   // it is a step of the plan
 	beyondQuota bool   // it is created even if that exceeds the quota
+}
+
+// onOtherArchitecture reports whether its node has the wrong architecture for a recipe.
+func (m *member) onOtherArchitecture(recipe cluster.Recipe) bool {
+	return m.nodeArchitecture != "" && !state.RecipeArchitecture(recipe).Allows(m.nodeArchitecture)
 }
 
 // leaving reports whether it is on its way out.

@@ -23,7 +23,7 @@ func canTakeNewRoot(r store.Reader, i cluster.Instance) bool {
 func (m *member) takesNewRoot(to cluster.Recipe) bool {
 	from := m.Spec
 	moves := func(key string) bool { return changes["requirements."+key] == replace }
-	return m.carries && m.data() != "" && to.Spec.Kind == from.Kind && to.Spec.Drain != cluster.StartFirst &&
+	return m.carries && !m.onOtherArchitecture(to) && m.data() != "" && to.Spec.Kind == from.Kind && to.Spec.Drain != cluster.StartFirst &&
 		slices.Equal(ephemeral(from), ephemeral(to.Spec)) && !state.CopiesOtherContent(to, m.Member.VolumeImages) &&
 		!slices.ContainsFunc(state.Differences(from.Requirements, to.Spec.Requirements), moves)
 }

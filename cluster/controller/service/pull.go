@@ -14,7 +14,7 @@ func (m *member) mustPull() bool {
 
 // pullFailed reports whether such a pull has failed, even if its node will retry it.
 func (m *member) pullFailed() bool {
-	return m.mustPull() && m.Why().OfPull()
+	return m.mustPull() && (m.Why().OfPull() || m.State == cluster.Failed && m.Cause == cluster.CauseArchitecture)
 }
 
 // abandonPull gives up a requested pull at its first failure, and reports whether it did. The
@@ -79,7 +79,7 @@ func (p *planner) lacksImage(m *member) bool {
 	next, pull := &p.service.Current, m.Member.Pull
 	other := m.Image != nil || m.Spec.Image != next.Spec.Image || m.Member.Pulls < next.Pulls
 	pulled := pull.Revision == next.Number && pull.Ended && pull.Error == ""
-	return m.canPull && m.State == cluster.Active && (m.good() || m.Member.Served) && other && !pulled &&
+	return m.canPull && m.State == cluster.Active && (m.good() || m.Member.Served) && other && !pulled && !m.onOtherArchitecture(next.Recipe) &&
 		cluster.Instance{Spec: next.Spec, Image: next.Image}.MayPull()
 }
 

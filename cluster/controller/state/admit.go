@@ -148,6 +148,9 @@ func (t Template) permitted(r store.Reader) (cluster.Tenant, error) {
 		return tenant, fmt.Errorf("workload %q: %w: raising the ulimit %s needs permission to run privileged instances, which tenant %s lacks; remove it, or ask an operator to allow it",
 			workload, cluster.ErrPermission, raised[0], tenant.Name)
 	}
+	if err := t.checkArchitecture(r); err != nil {
+		return tenant, fmt.Errorf("workload %q: %w", cmp.Or(workload, t.Instance.Name, t.Instance.Spec.Image), err)
+	}
 	_, err = SecretVersions(r, tenant.ID, t.Instance.Spec.Secrets)
 	err = cmp.Or(err, CheckGrants(r, tenant.ID, t.Instance.Spec))
 	return tenant, cluster.Wrap(cmp.Or(err, CheckSecurityGroups(r, tenant.ID, t.Instance.Spec.SecurityGroups)), "workload %q", workload)

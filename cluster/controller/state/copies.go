@@ -21,7 +21,7 @@ func BeginAsVolume(r store.Reader, volume *cluster.Volume, ref string) error {
 	if err := VolumeActivities(r, source).Refuse(OpCopy); err != nil {
 		return err
 	}
-	volume.Content, volume.Image = source.Content, source.Image
+	volume.Content, volume.Image, volume.Architecture = source.Content, source.Image, source.Architecture
 	wanted, kept := volume.Storage, source.Storage
 	if source.Made {
 		kept = cmp.Or(kept, cluster.StorageLocal)

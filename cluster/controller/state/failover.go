@@ -138,7 +138,12 @@ func (f *Failover) check(r store.Reader, i cluster.Instance) {
 // NoTarget says why no other node suits the group; empty if one does. It ignores how full the nodes
 // are, because the group can wait for room.
 func (f Failover) NoTarget(r store.Reader, overcommit cluster.Overcommit) string {
-	switch why, none := unsuitable(r, f.Group[0].Node, placementObstacles(r, overcommit, f.starting(r))); {
+	starting := f.starting(r)
+	obstacle := placementObstacles(r, overcommit, starting)
+	if len(starting) > 1 { // unlike a single instance, a group cannot leave a node that refuses an image
+		obstacle = onlyProven(r, starting, "", obstacle)
+	}
+	switch why, none := unsuitable(r, f.Group[0].Node, obstacle); {
 	case !none:
 		return ""
 	case why == "":

@@ -79,6 +79,9 @@ func BeginAsImage(r store.Reader, volume *cluster.Volume, scope, ref string) err
 	}
 	content := image.Content()
 	volume.Image, volume.Content = &content, image.Format.VolumeContent()
+	if volume.Content == cluster.ContentDisk {
+		volume.Architecture = image.Architecture
+	}
 	return Enlarge(volume, mebibytes(max(image.DiskBytes, image.Bytes)), "image "+image.Name)
 }
 

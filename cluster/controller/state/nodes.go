@@ -187,7 +187,11 @@ func obstacles(r store.Reader, overcommit cluster.Overcommit, movers []cluster.I
 			return func(cluster.Node) string { return "without its volume " + volume }
 		}
 	}
-	return placementObstacles(r, overcommit, movers)
+	// What stops first would stay down if its image did not exist for the other node.
+	stopping := slices.DeleteFunc(slices.Clone(movers), func(i cluster.Instance) bool {
+		return StartsFirst(i) || i.MovedByService() && i.Spec.Drain == cluster.StartFirst
+	})
+	return onlyProven(r, stopping, " (`ciao move` checks that first)", placementObstacles(r, overcommit, movers))
 }
 
 // placementObstacles is obstacles without regard to local volumes.

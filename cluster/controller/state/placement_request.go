@@ -26,6 +26,8 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		grants = GrantsOfGroup(r, i)
 	}
 	return payload.PlacementRequest{
+		Architecture: cmp.Or(ArchitectureOf(r, i), c.Architecture),
+
 		Instance:   i.ID,
 		Generation: i.Generation,
 		Tenant:     i.Tenant,
@@ -106,6 +108,8 @@ type Company struct {
 	// These are set for a member of a group that must share a node.
 	Beside string            // the node of the others
 	Others cluster.Resources // without a node: the resources of those that want one
+	// Architecture is the one that a member needs, if the group has no node.
+	Architecture cluster.Architecture
 	// Leader is an older member that asks for a node on behalf of the group, or nil.
 	Leader *cluster.Instance
 
@@ -140,6 +144,7 @@ func namedCompany(r store.Reader, i cluster.Instance) (c Company) {
 			return Company{Beside: other.Node}
 		case other.State == cluster.Pending && other.Desired == cluster.WantActive:
 			c.Others = c.Others.Add(other.Spec.Requirements.Resources())
+			c.Architecture = cmp.Or(c.Architecture, ArchitectureOf(r, other))
 			if older(other, first) {
 				first = other
 			}
@@ -154,6 +159,7 @@ func namedCompany(r store.Reader, i cluster.Instance) (c Company) {
 	for batch := range Batches.By(r, ByTenant, i.Tenant) {
 		if needs := batch.Template.Spec.Requirements; needs.Together == group {
 			c.Others = c.Others.Add(needs.Resources().Times(batch.Count - batch.Unfolded))
+			c.Architecture = cmp.Or(c.Architecture, ArchitectureOf(r, batch.Template))
 		}
 	}
 	if first.ID != i.ID {

@@ -165,7 +165,7 @@ func (s Site) CheckSuccessor(r store.Reader, overcommit cluster.Overcommit, serv
 		return fmt.Errorf("tenant %s: %w", tenant.Name, cmp.Or(err, oversized))
 	}
 	request := PlacementRequest(r, next, Company{})
-	request.Node = next.Spec.Requirements.Node
+	request.Node, request.Architecture = next.Spec.Requirements.Node, t.architecture(r)
 	for _, one := range t.attached {
 		if v, _ := PeekVolume(r, service.Tenant, one.Volume); v.Stays() {
 			request.Node = v.Node

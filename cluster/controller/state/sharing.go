@@ -266,7 +266,8 @@ func (g *sharingGroup) company(self cluster.Instance) Company {
 		return c
 	}
 	c.Labels = map[string]string{}
-	add := func(spec cluster.WorkloadSpec, count int) {
+	add := func(spec cluster.WorkloadSpec, image *cluster.ImageContent, count int) {
+		c.Architecture = cmp.Or(c.Architecture, RecipeArchitecture(cluster.Recipe{Spec: spec, Image: image}))
 		c.Others = c.Others.Add(spec.Requirements.Resources().Times(max(count, 0)))
 		c.Hostname = cmp.Or(c.Hostname, spec.Requirements.Hostname)
 		maps.Copy(c.Labels, spec.Requirements.Labels)
@@ -275,7 +276,7 @@ func (g *sharingGroup) company(self cluster.Instance) Company {
 		if s.ID == self.Service {
 			s.Spec.Count--
 		}
-		add(s.Current.Spec, s.Spec.Count)
+		add(s.Current.Spec, s.Current.Image, s.Spec.Count)
 	}
 	leader := self
 	for _, i := range g.instances {
@@ -283,7 +284,7 @@ func (g *sharingGroup) company(self cluster.Instance) Company {
 			continue
 		}
 		if !g.seen[i.Service] {
-			add(i.Spec, 1)
+			add(i.Spec, i.Image, 1)
 		}
 		if older(i, leader) {
 			leader = i
@@ -293,9 +294,9 @@ func (g *sharingGroup) company(self cluster.Instance) Company {
 		left, spec := batch.Count-batch.Unfolded, batch.Template.Spec
 		switch {
 		case batch.InstanceID(batch.Unfolded) == self.ID: // an explanation asks before it is unfolded
-			add(spec, left-1)
+			add(spec, batch.Template.Image, left-1)
 		case g.folded[batch.InstanceID(batch.Count-1)], g.seen[TogetherKey(g.tenant, spec.Requirements.Together)]:
-			add(spec, left)
+			add(spec, batch.Template.Image, left)
 		}
 	}
 	if leader.ID != self.ID {

@@ -106,7 +106,7 @@ func hasOwnData(i cluster.Instance) bool {
 	case i.Node == "" || !i.Bound:
 		return false
 	case i.Kind == cluster.KindVM:
-		return !i.Spec.BootsFromVolume() || i.Spec.Firmware == cluster.UEFI
+		return !i.Spec.BootsFromVolume() || i.Spec.Firmware == cluster.UEFI || i.Architecture == cluster.ARM64 // which has no BIOS
 	}
 	return i.Kind == cluster.KindContainer && i.ImageVolumes != cluster.NoImageVolumes && i.ImageVolumes != cluster.CoveredImageVolumes
 }
@@ -181,41 +181,32 @@ func CheckNode(r store.Reader, id string, feature cluster.Feature) error {
 	return state.Conflictf("node %s does not support %s; an operator must upgrade ciao there, and install the programs that its packages depend on", state.NodeName(n), feature)
 }
 
-// meets reports whether a node could run a workload if it had room.
-func meets(n cluster.Node, spec cluster.WorkloadSpec) bool {
-	needs := spec.Requirements
-	for key, value := range needs.Labels {
-		if has, found := n.Labels[key]; !found || has != value {
-			return false
-		}
-	}
-	return slices.Contains(n.Kinds, spec.Kind) && isRequired(n, needs)
-}
-
-func isRequired(n cluster.Node, needs cluster.Requirements) bool {
-	return (needs.Node == "" || needs.Node == n.ID) && (needs.Hostname == "" || cluster.IsHost(needs.Hostname, n.Hostname))
-}
-
 // ChooseNode returns a connected compute node that has a feature, handles the volumes and could run
-// the instances, or "" if there is none. It prefers the node with the most disk space left after
-// its volumes. An evacuated node is chosen only for work in Ceph, and only as a last resort.
+// the instances, or "" if there is none. It prefers their likely architecture, and then the most
+// disk space left after its volumes. An evacuated node is chosen only for work in Ceph, and only as
+// a last resort.
 func ChooseNode(r store.Reader, feature cluster.Feature, volumes []cluster.Volume, instances ...cluster.Instance) (id string) {
 	ceph := slices.ContainsFunc(volumes, cluster.Volume.Shared)
-	var best [2]int64
+	likely := likelyArchitecture(volumes, instances)
+	var best [3]int64
 	for n := range state.Nodes.All(r) {
 		suits := slices.Contains(n.Roles, cluster.Compute) && slices.Contains(n.Features, feature) && state.Handles(n, volumes...)
 		for _, i := range instances {
-			suits = suits && meets(n, i.Spec) && !state.Crowded(r, i, n.ID) && state.LackingGrant(r, i.Tenant, state.GrantsOfGroup(r, i), n.ID) == ""
+			suits = suits && state.Meets(n, i.Spec) && state.ArchitectureOf(r, i).Allows(n.Architecture) && !state.Crowded(r, i, n.ID) &&
+				state.LackingGrant(r, i.Tenant, state.GrantsOfGroup(r, i), n.ID) == ""
 		}
 		if !suits || n.State == cluster.NodeMissing || n.Evacuated && !ceph {
 			continue
 		}
-		rank := [2]int64{1, n.Capacity.DiskMiB}
+		rank := [3]int64{1, 0, n.Capacity.DiskMiB}
 		if n.Evacuated {
 			rank[0] = 0
 		}
+		if likely.Allows(n.Architecture) {
+			rank[1] = 1
+		}
 		for v := range state.Volumes.By(r, state.ByNode, n.ID) {
-			rank[1] -= v.SizeMiB
+			rank[2] -= v.SizeMiB
 		}
 		if id == "" || slices.Compare(rank[:], best[:]) > 0 {
 			id, best = n.ID, rank

@@ -195,9 +195,11 @@ func (c Copy) partOf(volume string) (cluster.Part, bool) {
 // ownParts returns the parts that are an instance's own data. It refuses parts that do not fit the
 // workload's kind.
 func (c Copy) ownParts(spec cluster.WorkloadSpec) (own []cluster.Part, err error) {
+	old := c.Subject.Instance
+	uefi := spec.Firmware == cluster.UEFI || spec.Kind == cluster.KindVM && old != nil && old.Architecture == cluster.ARM64
 	for _, p := range c.Parts {
 		switch {
-		case p.Role == cluster.PartVolume, p.Role == cluster.PartVariables && spec.Firmware != cluster.UEFI:
+		case p.Role == cluster.PartVolume, p.Role == cluster.PartVariables && !uefi:
 		case p.Role == cluster.PartImageVolume && spec.Kind != cluster.KindContainer,
 			p.Role == cluster.PartRootDisk && (spec.Kind != cluster.KindVM || spec.BootsFromVolume()):
 			return nil, fmt.Errorf("%w: %s has the part %s, which this %s cannot have; restore it with `ciao create volume --from --part`",

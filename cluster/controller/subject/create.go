@@ -62,6 +62,8 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 		NoBackup:  options.NoBackup,
 		Ephemeral: ephemeral,
 		Created:   time.Now().UTC(),
+
+		Architecture: c.architectureOf(part),
 	}
 	if c.passesLineageTo("volume " + state.VolumeName(v)) {
 		v.Lineage = FreeLineage(tx, c.Tenant, c.Subject.LineageOf(part))
@@ -124,7 +126,7 @@ func CreateInstance(tx store.Tx, site state.Site, c Copy, name string) (cluster.
 	if !cluster.ValidName(b.name) {
 		return cluster.Instance{}, cluster.Restore{}, invalidName(b.name)
 	}
-	for _, step := range []func() error{c.check, b.findImage, b.addVolumes, b.addOwnData, b.adapt, b.validate, b.adaptGrants} {
+	for _, step := range []func() error{c.check, b.findImage, b.addVolumes, b.addOwnData, b.adapt, b.validate, b.adaptGrants, b.checkArchitecture} {
 		if err := step(); err != nil {
 			return cluster.Instance{}, cluster.Restore{}, err
 		}
@@ -181,6 +183,9 @@ func (b *builder) findImage() error {
 	for _, image := range candidates {
 		if b.old.Image != nil && image.Digest == b.old.Image.Digest && image.State == cluster.ImageActive && image.Format.Suits(b.spec.Kind) {
 			b.image = new(image.Content())
+			if b.spec.Kind == cluster.KindVM { // the same disk may have been declared differently
+				b.image.Architecture = b.architectureOf(cluster.Part{Role: cluster.PartRootDisk})
+			}
 			_, err := state.Images.Get(b.tx, image.ID) // protects it
 			return err
 		}
@@ -289,7 +294,7 @@ func (b *builder) adapt() error {
 	needs := &b.spec.Requirements
 	pinned, possible := needs.Node != "" || needs.Hostname != "", false
 	for n := range state.Nodes.All(b.tx) {
-		possible = possible || isRequired(n, *needs) && (b.Node == "" || b.Node == n.ID) && !n.Lost()
+		possible = possible || state.IsRequired(n, *needs) && (b.Node == "" || b.Node == n.ID) && !n.Lost()
 	}
 	if pinned && !possible {
 		b.warn("the node that the original required is gone or lacks the data, so the instance runs on another")
@@ -338,6 +343,7 @@ func (b *builder) admit() (cluster.Instance, error) {
 	}
 	i := &template.Instance
 	i.Name, i.Workload, i.Network = b.name, b.workload.ID, b.old.Network
+	i.Architecture = b.old.Architecture
 	if !b.clone && b.old.Service == "" && b.old.Job == "" {
 		i.Labels, i.DNSName = b.old.Labels, b.old.DNSName
 	}

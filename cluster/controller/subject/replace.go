@@ -29,6 +29,9 @@ func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options Rollback
 	r.Intact = true
 	p := &replacement{tx: tx, c: c, restore: r, owner: r.Instance}
 	if t.Instance != nil {
+		if err := c.checkBoots(tx, *t.Instance, r.Parts); err != nil {
+			return r, err
+		}
 		p.users = []string{t.Instance.ID}
 		if !t.Instance.Bound && slices.ContainsFunc(r.Parts, func(part cluster.Part) bool { return r.Lineages[part.Volume] == t.Instance.OwnLineage(part) }) {
 			p.owner, p.restore.Intact = t.Instance.ID, false
@@ -152,6 +155,12 @@ func (p *replacement) prepareVolume(part cluster.Part) error {
 	case n != nil && !state.Handles(*n, v):
 		return state.Conflictf("%s is in Ceph, which the node of %s cannot use; ask an operator to run `ciao move --snapshot`", title, p.c.Title)
 	}
+	if user, attached := state.PeekInstance(p.tx, v.Instance); attached {
+		if err := p.c.checkBoots(p.tx, user, []cluster.Part{part}); err != nil {
+			return err
+		}
+	}
+	v.Architecture = p.c.architectureOf(part)
 	v.Content, v.Storage, v.SizeMiB = part.Content, part.Storage, max(v.SizeMiB, part.SizeMiB)
 	p.users = append(p.users, v.Users()...)
 	return state.Volumes.Update(p.tx, v)

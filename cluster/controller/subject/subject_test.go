@@ -206,3 +206,28 @@ func TestHardLinksNeedNoQuota(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoresKeepTheArchitecture(t *testing.T) {
+	machine, container := machineBackup(), forged()
+	machine.Subject.Instance.Image.Architecture, container.Subject.Instance.Architecture = cluster.ARM64, cluster.ARM64
+	for want, backups := range map[cluster.Architecture][]cluster.Backup{cluster.ARM64: {machine, container}, cluster.AMD64: {machineBackup(), forged()}} {
+		for _, b := range backups {
+			db := open(t)
+			_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
+				for _, a := range cluster.Architectures() {
+					n := cluster.Node{ID: string(a), Architecture: a, State: cluster.NodeReady, Features: cluster.Features()}
+					n.Roles, n.Kinds = []cluster.NodeRole{cluster.Compute}, []cluster.Kind{cluster.KindVM, cluster.KindContainer}
+					if a != want {
+						n.Capacity.DiskMiB = 1000
+					}
+					err = errors.Join(err, state.Nodes.Put(tx, n))
+				}
+				return err
+			})
+			i, _, failed := createInstance(t, db, b)
+			if got := subject.ChooseNode(db.Latest(), cluster.FeatureBackups, nil, i); got != string(want) {
+				t.Errorf("a %s of %s is restored on %q (%v, %v)", i.Kind, want, got, err, failed)
+			}
+		}
+	}
+}

@@ -160,6 +160,10 @@ func (f *Forecast) restart(i cluster.Instance) outage {
 	if !failover.Fits(f.r, f.Overcommit, f.roomOn) {
 		return lasting("no other node has room for it now", makeRoom)
 	}
+	if !failover.Fits(f.r, f.Overcommit, f.provenRoom(failover.Group)) {
+		return lasting("only nodes of another architecture could take it, and its image may not exist for them",
+			advise("Ask an operator for room on another %s node", state.NodeArchitecture(f.r, i.Node)))
+	}
 	if f.isContested(i) {
 		return lasting("the other nodes lack room for all of the tenant's instances that would move, so it may get none", makeRoom)
 	}
@@ -213,6 +217,17 @@ func (f *Forecast) roomOn(n cluster.Node) cluster.Resources {
 	return room
 }
 
+// provenRoom is roomOn, but finds no room on the nodes that may be unable to run a group's images.
+func (f *Forecast) provenRoom(group []cluster.Instance) func(cluster.Node) cluster.Resources {
+	unproven := state.Unproven(f.r, group)
+	return func(n cluster.Node) cluster.Resources {
+		if unproven(n) {
+			return cluster.Resources{}
+		}
+		return f.roomOn(n)
+	}
+}
+
 // isContested reports whether the tenant's instances that would leave an instance's node need more
 // than all other nodes have free. It ignores other tenants, about which it must reveal nothing.
 func (f *Forecast) isContested(i cluster.Instance) bool {
@@ -221,20 +236,24 @@ func (f *Forecast) isContested(i cluster.Instance) bool {
 		return contested
 	}
 	var needed, free cluster.Resources
+	var leaving []cluster.Instance
 	for other := range state.Instances.By(f.r, state.ByNode, i.Node) {
 		if other.Tenant != i.Tenant || !state.Runs(other) {
 			continue
 		}
 		if s := state.Services.Peek(f.r, other.Service); s != nil && service.Replaces(*s, other) || state.FailoverOf(f.r, other).Possible() {
-			needed = needed.Add(other.Resources())
+			needed, leaving = needed.Add(other.Resources()), append(leaving, other)
 		}
 	}
+	// Another architecture counts only if it can run all of them.
+	own, roomOn := state.NodeArchitecture(f.r, i.Node), f.provenRoom(leaving)
+	tied := slices.ContainsFunc(leaving, func(other cluster.Instance) bool { return state.ArchitectureOf(f.r, other) != "" })
 	for n := range state.Nodes.All(f.r) {
 		if needed.Fits(free) {
 			break
 		}
-		if n.ID != i.Node && state.TakesInstances(n) {
-			free = free.Add(f.roomOn(n))
+		if n.ID != i.Node && state.TakesInstances(n) && (!tied || own.Allows(n.Architecture)) {
+			free = free.Add(roomOn(n))
 		}
 	}
 	f.contested[key] = !needed.Fits(free)

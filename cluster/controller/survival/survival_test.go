@@ -88,6 +88,7 @@ func twoNodes(w *world)  { w.nodes = w.nodes[:2] }
 func lone(w *world)      { w.LoneNode = "a" }
 func replace(w *world)   { w.service.Spec.OnLost = cluster.ReplaceLost }
 func anyNode(w *world)   { w.db.Spec.Restart = cluster.RestartAnyNode }
+func onARM(w *world)     { w.nodes[1].Architecture = cluster.ARM64 }
 func gateway(w *world) {
 	w.others = append(w.others, running("cnci", "a"))
 	w.last().Spec.Requirements.MemoryMiB = 64
@@ -145,6 +146,10 @@ func TestForecast(t *testing.T) {
 		"replicas with data": {with{local, replica}, "none all", "volume data"},
 		"gateway":            {with{stateless, replica, gateway}, "brief none", "gateway"},
 		"no stand-in":        {with{stateless, replica, gateway, lone}, "lasting none", "only controller"},
+
+		"image untried on arm64": {with{twoNodes, onARM}, "lasting none", "may not exist"},
+		"image runs on arm64":    {with{twoNodes, onARM, neighbour("blue", "b"), func(w *world) { w.last().Spec.Requirements.MemoryMiB = 1 }}, "brief none", "restarts"},
+		"disk for amd64":         {with{twoNodes, onARM, vm, anyNode}, "lasting none", "1 of another architecture"},
 
 		"local":          {with{local}, "lasting all", "ciao move --volume data --storage ceph"},
 		"no Ceph":        {with{local, func(w *world) { w.Ceph = false }}, "lasting all", "connect Ceph"},

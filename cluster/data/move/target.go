@@ -293,6 +293,8 @@ func (t *target) fetchImages(ctx context.Context) error {
 			}
 		case ctx.Err() != nil, i.Running && cluster.CauseOf(err) == cluster.CauseInterrupted:
 			return err
+		case cluster.CauseOf(err) == cluster.CauseArchitecture: // it could never start here
+			return cluster.WithCause(fmt.Errorf("%w: %s", cluster.ErrConflict, err.Error()), cluster.CauseNoNode)
 		case i.Running:
 			return cluster.WithCause(err, cluster.CauseNoNode)
 		default:

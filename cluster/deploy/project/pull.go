@@ -88,6 +88,8 @@ func (p *Project) pullImage(ctx context.Context, pull puller, service string, of
 		Node:      of.Requirements.Node,
 		Hostname:  of.Requirements.Hostname,
 		Labels:    of.Requirements.Labels,
+
+		Architecture: of.Requirements.Architecture,
 	}
 	// A service with grants stays on its node, unless the files choose another.
 	if w, r := p.Workloads[service], &spec.Requirements; len(w.HostMounts)+len(w.Devices) > 0 && r.Hostname == "" && len(r.Labels) == 0 {

@@ -30,7 +30,8 @@ var (
 	pullUnreachable = lazyregexp.New(`dial \w+:? lookup |network is unreachable`)
 	pullMissing     = lazyregexp.New(`(?i)manifest unknown|name unknown|not found`)
 	pullDenied      = lazyregexp.New(`(?i)access denied|denied:|: denied\b|unauthorized|forbidden|no basic auth|authentication required`)
-	pullUnusable    = lazyregexp.New(`x509: |HTTP response to HTTPS client|no match(ing manifest| for platform)|unsupported|` +
+	pullForeign     = lazyregexp.New(`no match(ing manifest| for platform)|does not (match|provide) the specified platform`)
+	pullUnusable    = lazyregexp.New(`x509: |HTTP response to HTTPS client|unsupported|` +
 		`cannot be used on this platform|failed to register layer|failed to extract layer|invalid reference`)
 )
 
@@ -86,6 +87,8 @@ func (r *retries) failed(key string, err error, asked time.Duration) error {
 		if failures >= unreachableAttempts {
 			return fmt.Errorf("pull: the node cannot reach the registry; check its name, or upload the image with `ciao create image`: %w: %v", cluster.ErrInvalid, err)
 		}
+	case pullForeign.MatchString(text):
+		return fmt.Errorf("pull: %w", wrongArchitecture(pullForeign.FindString(text)))
 	case pullUnusable.MatchString(text), cerrdefs.IsInvalidArgument(err):
 		return fmt.Errorf("pull: %w: %v", cluster.ErrInvalid, err)
 	case pullDenied.MatchString(text), cerrdefs.IsUnauthorized(err), cerrdefs.IsPermissionDenied(err):

@@ -42,6 +42,9 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 	if base, err = d.images.configs.complete(ctx, base); err == nil {
 		err = checkImage(base)
 	}
+	if err == nil {
+		err = d.checkArchitecture(ctx, instance.Spec, base)
+	}
 	if err != nil {
 		return source{}, classify("image "+instance.Spec.Image, err)
 	}
@@ -62,8 +65,11 @@ func (d *Driver) Pull(ctx context.Context, instance driver.Instance) error {
 	if err := d.ready(ctx); err != nil {
 		return err
 	}
-	_, _, err := d.images.baseImage(ctx, instance, func(string, string) {})
-	return err
+	_, base, err := d.images.baseImage(ctx, instance, func(string, string) {})
+	if err != nil || checkImage(base) != nil { // the start refuses that
+		return err
+	}
+	return classify("image "+instance.Spec.Image, d.checkArchitecture(ctx, instance.Spec, base))
 }
 
 func declaredBy(found image.InspectResponse) []string {

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"debug/elf"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -26,6 +28,11 @@ type Image struct {
 	DiffIDs      []string // what the configuration claims; default: the truth
 	Names        []string // RepoTags, for Docker
 	Label        string   // the value of a label
+}
+
+// Program returns the beginning of a 64-bit executable for a machine.
+func Program(machine elf.Machine) []byte {
+	return binary.LittleEndian.AppendUint16([]byte(elf.ELFMAG+"\x02\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00"), uint16(machine))
 }
 
 // Files are the members of a tar archive, by name.

@@ -108,7 +108,7 @@ func (c *Cluster) Status(id string, state cluster.NodeState, status payload.Node
 	n := c.node(id)
 	n.state, n.hostname, n.labels = state, status.Hostname, status.Labels
 	n.roles = bits(status.Roles, roleBits) & n.allowed
-	n.kinds = bits(status.Kinds, kindBits)
+	n.kinds, n.architecture = bits(status.Kinds, kindBits), status.Architecture
 	n.storages, n.features, n.shortOfSpace = status.Storages, status.Features, status.ShortOfSpace
 	n.limit = c.config.Overcommit.Of(status.Capacity)
 	c.memo.forget(n)

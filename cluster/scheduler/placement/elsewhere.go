@@ -69,5 +69,7 @@ func (m *Move) empty(stored cluster.Node) *node {
 		features: stored.Features,
 		storages: stored.Storages,
 		limit:    m.Overcommit.Of(stored.Capacity),
+
+		architecture: stored.Architecture,
 	}
 }

@@ -84,6 +84,9 @@ var filters = [...]filter{
 	{name: "kind", words: "unable to run its kind", lasting: true, passes: func(c *candidate) bool {
 		return c.kinds&c.kind != 0
 	}},
+	{name: "architecture", words: "of another architecture", lasting: true, passes: func(c *candidate) bool {
+		return c.request.Architecture.Allows(c.architecture)
+	}},
 	{name: "features", words: "with too old a version of ciao", passes: func(c *candidate) bool {
 		return cluster.Lacking(c.features, c.request.Features) == ""
 	}},
@@ -113,7 +116,7 @@ var filters = [...]filter{
 
 // The last filters compare amounts. They have no function of their own: see lacking.
 const (
-	memoryFilter = 15 + iota
+	memoryFilter = 16 + iota
 	cpuFilter
 	diskFilter
 )

@@ -30,7 +30,7 @@ func (m *memo) class(r *payload.PlacementRequest, count int) uint64 {
 	if r.Node != "" || r.Hostname != "" || r.Beside != "" || r.Together != "" || r.Spread != "" || len(r.Avoid) > 0 || len(r.Grants) > 0 {
 		return 0
 	}
-	hash := maphash.Comparable(seed, [...]string{string(r.Role), string(r.Kind), string(r.Storage)}) + hashLabels(r.Labels)
+	hash := maphash.Comparable(seed, [...]string{string(r.Role), string(r.Kind), string(r.Storage), string(r.Architecture)}) + hashLabels(r.Labels)
 	for _, feature := range r.Features {
 		hash += maphash.String(seed, string(feature))
 	}

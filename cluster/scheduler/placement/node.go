@@ -18,6 +18,7 @@ type node struct {
 	allowed             set // roles that its certificate allows
 	roles               set // allowed roles that it offers
 	kinds               set
+	architecture        cluster.Architecture
 	features            []cluster.Feature
 	storages            []cluster.Storage // shared ones that it reaches
 	limit               cluster.Resources // what may be promised to instances

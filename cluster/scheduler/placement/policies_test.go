@@ -210,6 +210,8 @@ func TestEarlierRequestsDoNotHideFilters(t *testing.T) {
 		"ready":     func(c *placement.Cluster, _ *request) { c.Status("a", cluster.NodeMaintenance, status("a")) },
 		"full":      func(c *placement.Cluster, _ *request) { c.Status("a", cluster.NodeFull, status("a")) },
 		"memory":    func(c *placement.Cluster, _ *request) { c.Report("a", report("x", 1, cluster.Active, 990)) },
+
+		"architecture": func(_ *placement.Cluster, r *request) { r.Architecture = cluster.ARM64 },
 	} {
 		c, member, r := lettered(nil, 1), want("member", 1, 1), want("i", 1, 10)
 		member.Spread = "g"
