@@ -22,7 +22,7 @@ func TestBuildsFollowTheNodes(t *testing.T) {
 			return state.Nodes.Put(tx, cluster.Node{ID: string(a), Architecture: a, Roles: []cluster.NodeRole{cluster.Compute}, Kinds: []cluster.Kind{cluster.KindContainer}})
 		})
 	}
-	// up succeeds only if the build is for that architecture. It returns the workload's requirement.
+	// up fails unless it builds for that architecture. It returns the workload's requirement.
 	up := func(platform cluster.Architecture, options Options, built string, changes ...string) cluster.Architecture {
 		t.Helper()
 		write(t, f.engine+"/next", inspected(built, built, "1"))

@@ -49,7 +49,7 @@ func (d *Driver) checkArchitecture(ctx context.Context, spec cluster.WorkloadSpe
 // maxSearchPath bounds the directories of an image's PATH that are searched.
 const maxSearchPath = 16
 
-// programPaths lists where a container's program may be, and then the shell, in case it is a script.
+// programPaths lists where a container's program may be, and then the shell that runs scripts.
 func programPaths(spec cluster.WorkloadSpec, found image.InspectResponse) (paths []string) {
 	const shell = "/bin/sh"
 	config := found.Config
