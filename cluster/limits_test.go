@@ -130,6 +130,7 @@ func limitsTable(c constants) string {
 	row("`groups`", count(".maxGroups"))
 	row("`hosts`", count(".maxHosts"))
 	row("`hostname`", count(".maxKernelHostname")+" characters")
+	row("`host_mounts`, `devices`", count(".maxGrantUses")+" each, of grants with up to "+count(".MaxGrantNodes")+" nodes")
 	row("`cloud_init`", size(".MaxCloudInit"))
 	row("SSH keys", count(".MaxSSHKeys")+" of "+size(".maxSSHKey"))
 	row("fixed ports at the CNCI", count(".MaxNamedPorts"))

@@ -15,7 +15,7 @@ var subjects = []struct{ title, folder, patterns string }{
 	{"Web UI", "cluster", "web/…"},
 	{"API", "cluster", "access api apiserver/… filecopy stream"},
 	{"Controller: core", "cluster/controller", ". command leader loop reconciler state"},
-	{"Controller: applications", "cluster/controller", "job plan resize secret service"},
+	{"Controller: applications", "cluster/controller", "grant job plan resize secret service"},
 	{"Controller: network and ingress", "cluster/controller", "acme balance route/… securitygroup"},
 	{"Controller: copies of data", "cluster/controller", "backup clusterbackup deletion restore snapshot subject"},
 	{"Controller: node maintenance and failure", "cluster/controller", "failover move/… recovery replacement"},

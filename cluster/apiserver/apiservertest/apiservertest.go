@@ -75,6 +75,7 @@ type API struct {
 	t         testing.TB
 	noQuorum  atomic.Bool
 	verdicts  sync.Map        // cluster.HealthStatus by instance name; see SetProbe
+	mounts    sync.Map        // see Mount
 	agents    sync.Map        // *agent by CNCI
 	volumes   []*local.Driver // of its nodes
 }

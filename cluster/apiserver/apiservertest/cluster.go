@@ -162,7 +162,7 @@ func (a *API) launch(hub string, architecture cluster.Architecture) {
 	service, err := launcher.New(launcher.Config{
 		Link: link, Directory: a.t.TempDir(), Network: silentNetwork{}, Hostname: "simulated", Version: "test", Architecture: architecture,
 		Labels:     map[string]string{"zone": "a"},
-		Drivers:    []driver.Driver{containers, machines, agents{Driver: cncis, api: a, hub: hub}},
+		Drivers:    []driver.Driver{grantingDriver{containers, a}, machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,
 		Trash:    bin,
 		Worker:   backupWorker{tasks, &a.Repositories, filecopy.Directory(a.t.TempDir())},

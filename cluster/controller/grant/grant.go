@@ -1,5 +1,5 @@
-// Package grant creates, changes and deletes grants of the nodes' directories and devices. The rules
-// for their use are in package state.
+// Package grant creates, changes and deletes grants of the nodes' directories and devices. The
+// rules for their use are in package state.
 package grant
 
 import (

@@ -89,7 +89,8 @@ func (t *targets) resolve(m cluster.Move) (string, error) {
 	return cmp.Or(chosen, m.To), err
 }
 
-// checkPins refuses a move if a requirement or a grant pins an instance, service or job to the source.
+// checkPins refuses a move if a requirement or a grant pins an instance, service or job to the
+// source.
 func (t *targets) checkPins(m cluster.Move) error {
 	if why := state.WhyGrantsKeep(t.r, t.members, m.From); why != "" {
 		return state.Conflictf("%s", why)

@@ -103,8 +103,8 @@ func (s *situation) chooseNode(r store.Reader) string {
 	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), s.volumes, users...)
 }
 
-// nodeOfGrants returns a node with the grants of the instance that the backup is of, or "". The next
-// user of its volumes probably needs them too.
+// nodeOfGrants returns a node with the grants of the instance that the backup is of, or "". The
+// next user of its volumes probably needs them too.
 func (s *situation) nodeOfGrants(r store.Reader) string {
 	b := state.Backups.Peek(r, s.restore.Source.Backup)
 	if b == nil || b.Subject.Instance == nil || !b.Subject.Instance.Spec.UsesGrants() {

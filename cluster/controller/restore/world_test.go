@@ -259,7 +259,7 @@ func (w *world) step(tx store.Tx, i cluster.Instance) (err error) {
 		next = cluster.Stopping
 	case i.State == cluster.Pending:
 		if i.Node = state.PlacementRequest(tx, i, state.Company{}).Node; i.Node == "" {
-			i.Node = subject.ChooseNode(tx, cluster.FeatureSnapshots, nil)
+			i.Node = subject.ChooseNode(tx, cluster.FeatureSnapshots, nil, i)
 		}
 		for _, v := range volumes {
 			v.Node = i.Node

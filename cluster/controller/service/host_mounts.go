@@ -44,7 +44,8 @@ func hostMountLosses(r store.Reader, s cluster.Service, to cluster.WorkloadSpec)
 	return losses
 }
 
-// sameDirectory reports whether two mounts show one directory of a node, perhaps by different grants.
+// sameDirectory reports whether two mounts show one directory of a node, perhaps by different
+// grants.
 func sameDirectory(r store.Reader, tenant string, a, b mount) bool {
 	hostPath := func(m mount) string {
 		g, _ := state.GrantNamed(r, tenant, m.grant)

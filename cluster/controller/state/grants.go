@@ -40,7 +40,8 @@ func NodesOfGrant(r store.Reader, g cluster.Grant) []cluster.GrantNode {
 	return slices.DeleteFunc(slices.Clone(g.Nodes), func(n cluster.GrantNode) bool { return peekNode(r, n.Node).ID == "" })
 }
 
-// NodesWithGrants returns the ids of the nodes that have all of the named grants; nil without names.
+// NodesWithGrants returns the ids of the nodes that have all of the named grants; nil without
+// names.
 func NodesWithGrants(r store.Reader, tenant string, names []string) (ids []string) {
 	if len(names) == 0 {
 		return nil
@@ -180,8 +181,9 @@ func ExclusiveGrant(r store.Reader, tenant string, spec cluster.WorkloadSpec) st
 // multiplexedDevices are prefixes of the devices that serve each of their users separately.
 var multiplexedDevices = []string{"/dev/dri", "/dev/nvidia", "/dev/kfd", "/dev/accel", "/dev/fuse", "/dev/kvm", "/dev/net/tun"}
 
-// ExclusiveDevice reports whether two users of a device may disturb each other, as those of a serial
-// port do. Such a port can have any name, so only GPUs and a few others are known to be safe.
+// ExclusiveDevice reports whether two users of a device may disturb each other, as those of a
+// serial port do. Such a port can have any name, so only GPUs and a few others are known to be
+// safe.
 func ExclusiveDevice(r store.Reader, tenant string, d cluster.Device) bool {
 	g, found := GrantNamed(r, tenant, d.Grant)
 	name := path.Join(g.Device, d.Subpath)

@@ -25,6 +25,7 @@ type world struct {
 	nodes       []cluster.Node
 	controllers []cluster.Controller
 	backups     []cluster.Backup
+	grants      []cluster.Grant
 	repository  cluster.Repository
 }
 
@@ -69,7 +70,7 @@ func (w *world) forecast(t *testing.T) cluster.Survival {
 		return errors.Join(state.Services.Put(tx, w.service), state.Repositories.Put(tx, w.repository),
 			state.Subnets.Put(tx, cluster.Subnet{ID: "net", Tenant: "blue", CNCI: "cnci"}),
 			put(tx, state.Instances.Put, append(w.others, w.db)), put(tx, state.Volumes.Put, w.volumes), put(tx, state.Nodes.Put, w.nodes),
-			put(tx, state.Controllers.Put, w.controllers), put(tx, state.Backups.Put, w.backups))
+			put(tx, state.Controllers.Put, w.controllers), put(tx, state.Backups.Put, w.backups), put(tx, state.Grants.Put, w.grants))
 	})
 	require.NoError(t, err)
 	return New(db.Latest(), w.Settings).Service(w.service)
@@ -125,6 +126,16 @@ func sharerWithLocalVolume(w *world) {
 	w.others, w.volumes = append(w.others, running("cron", "a")), append(w.volumes, volume("spool", "cron"))
 }
 
+func hostMount(readOnly bool, nodes ...string) func(*world) {
+	return func(w *world) {
+		w.db.Spec.HostMounts = []cluster.HostMount{{Grant: "media", Target: "/media", ReadOnly: readOnly}}
+		w.grants = []cluster.Grant{{ID: "media", Name: "media", Tenant: "blue"}}
+		for _, id := range nodes {
+			w.grants[0].Nodes = append(w.grants[0].Nodes, cluster.GrantNode{Node: id})
+		}
+	}
+}
+
 // neighbour adds an instance that would fail over, too.
 func neighbour(tenant, node string) func(*world) {
 	return func(w *world) {
@@ -168,6 +179,14 @@ func TestForecast(t *testing.T) {
 		"VM":             {with{vm}, "lasting none", "Set restart: any-node"},
 		"VM on any node": {with{vm, anyNode}, "brief none", "restarts"},
 		"root disk":      {with{vm, func(w *world) { w.db.Spec.Image = "debian" }}, "lasting all", "the disk of db-1"},
+
+		"grant on one node":    {with{stateless, replace, hostMount(false, "a")}, "lasting all", "which no other node has"},
+		"grant on two":         {with{stateless, hostMount(true, "a", "b")}, "lasting none", "with grants waits"},
+		"replaced writer":      {with{stateless, replace, hostMount(false, "a", "b")}, "brief none", "a new instance"},
+		"reader in Ceph":       {with{hostMount(true, "a", "b")}, "brief none", "leaves out its host mounts"},
+		"writer in Ceph":       {with{hostMount(false, "a", "b")}, "lasting none", "Set restart: any-node"},
+		"writer on any node":   {with{anyNode, hostMount(false, "a", "b")}, "brief none", "restarts"},
+		"granted node is full": {with{hostMount(true, "a", "b"), neighbour("green", "b")}, "lasting none", "has room"},
 
 		"one node":         {with{func(w *world) { w.nodes = w.nodes[:1] }}, "lasting none", "no other node"},
 		"others lack Ceph": {with{twoNodes, func(w *world) { w.nodes[1].Storages = nil }}, "lasting none", "suitable"},

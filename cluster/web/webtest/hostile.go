@@ -39,11 +39,13 @@ func (c *Cluster) FillHostile() *Cluster {
 		}
 		c.t.Fatal(err)
 	}
+	worst(func(text string) (any, error) { return c.grant(as, LongName, "/mnt/"+text) })
 	small := api.Requirements{VCPUs: 0.1, MemoryMiB: 16}
 	worst(func(text string) (any, error) {
 		return as.CreateWorkload(ctx, api.CreateWorkload{
 			Name: LongName, Kind: cluster.KindContainer, Image: LongName + "/" + LongName, Requirements: small,
 			Environment: map[string]string{LongName: text},
+			Options:     cluster.Options{HostMounts: []cluster.HostMount{{Grant: LongName, Subpath: Markup, Target: "/" + Markup}}},
 		})
 	})
 	worst(func(text string) (any, error) {

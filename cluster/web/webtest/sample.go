@@ -17,12 +17,24 @@ func (c *Cluster) Fill() *Cluster {
 	c.must(operator.CreatePool(c.t.Context(), api.CreatePool{Name: "lab", Addresses: []string{"198.51.100.16/28"}}))
 	for _, tenant := range []string{apiservertest.Blue, apiservertest.Green} {
 		c.must(operator.UpdateQuota(c.t.Context(), tenant, api.UpdateQuota{Limits: map[string]string{"instances": "20", "vcpus": "8"}}))
+		c.must(c.grant(operator.ForTenant(tenant), "media", "/mnt/media"))
 		c.fill(c.Client(c.Tenant(tenant)))
 		c.fillRoutes(tenant)
 		c.fillAccess(tenant)
 	}
 	c.must(operator.CreateUser(c.t.Context(), api.CreateUser{Name: "newcomer"}))
 	return c
+}
+
+// grant lets a tenant write to a directory of all nodes.
+func (c *Cluster) grant(operator *client.Client, name, directory string) (api.Grant, error) {
+	request := api.CreateGrant{Name: name, HostResource: cluster.HostResource{Directory: directory, Writable: true}, Shared: true}
+	nodes, err := c.Controller.Nodes(c.t.Context())
+	c.must(nil, err)
+	for _, n := range nodes {
+		request.Nodes = append(request.Nodes, n.ID)
+	}
+	return operator.CreateGrant(c.t.Context(), request)
 }
 
 func (c *Cluster) fill(as *client.Client) {
