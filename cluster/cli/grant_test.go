@@ -155,12 +155,14 @@ func TestStartWaitsForItsDiskBeyondTheDeadline(t *testing.T) {
 	require.Slow(t)
 	c := newGrantCluster(t)
 	c.Mount("/mnt/media", "/")
-	c.ends(5, "apply --wait --timeout 3s -f "+file(t, `workloads: [{name: tv, kind: container, image: tv, `+mediaMount+`}]
+	c.ends(9, "apply --wait --timeout 3s -f "+file(t, `workloads: [{name: tv, kind: container, image: tv, `+mediaMount+`}]
 services: [{name: tv, workload: tv, update: {stable: 0s, deadline: 4s}}]`), "/mnt is not mounted")
-	c.ends(5, "wait instance tv-1 --timeout 1s", "tv-1: waiting for grant")
+	c.ends(9, "wait instance tv-1 --timeout 1s", "tv-1: unavailable: waiting for grant")
 	time.Sleep(time.Second)
 	c.run("show service tv -f {{.rollout}}/{{.attention.cause}}", "updating/grant")
 	c.run("explain instance tv-1", "keeps trying")
 	c.run("update grant media --tenant blue --add-node NAS", `mount point has changed from "/mnt" to "/"`)
+	c.run("show instance tv-1 -f {{.state}}/{{.generation}}", "starting/1")
+	c.run("update grant media --tenant blue --add-node NAS")
 	c.until("show service tv -f {{.rollout}}", "complete")
 }

@@ -51,6 +51,7 @@ func (c *Controller) UpdateGrant(ctx context.Context, scope, ref string, update 
 	if err != nil {
 		return g, err
 	}
+	old := g
 	g, err = Of(c, state.Grants).Change(ctx, scope, g.ID, match, func(tx store.Tx, g *cluster.Grant) error {
 		return cluster.Wrap(grant.Update(tx, g, change), "grant %q", g.Name)
 	})
@@ -58,6 +59,9 @@ func (c *Controller) UpdateGrant(ctx context.Context, scope, ref string, update 
 		return g, err
 	}
 	for _, n := range change.Add {
+		if was, _ := old.On(n.Node); was.MountPoint != n.MountPoint {
+			continue // the disk may only be unmounted, so the operator is warned first
+		}
 		for _, id := range grant.Waiting(c.View(), g, n.Node) {
 			if err := c.update(ctx, func(tx store.Tx) error { return grant.Retry(tx, id) }); err != nil {
 				return g, fmt.Errorf("grant %s is updated, but instances still wait for it; repeat the request: %w", g.Name, err)

@@ -27,6 +27,7 @@ func TestInstanceFollowsItsGrantToANewNode(t *testing.T) {
 		w.until("it runs with its grant", func() bool { return w.instance("tv").State == cluster.Active && w.instance("tv").Node == nas })
 
 		w.fake.disconnect(nas)
+		w.fake.with(func() { clear(w.fake.nodes[nas].instances) })
 		w.untilState(cluster.Missing, 1)
 		w.evacuate(nas, true)
 		require.NoError(w.t, w.c.DeleteNode(w.ctx, nas))

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 // Update is an unfinished update of a service that one of its instances blocks.
@@ -29,6 +30,9 @@ func UpdateOf(s cluster.Service, i cluster.Instance) *Update {
 	case cluster.RolloutRollingBack:
 	default:
 		return nil
+	}
+	if state.UpdateAwaitsGrant(&s, &i) {
+		return nil // it has no deadline to explain
 	}
 	begun := s.Rollout.Changed
 	if i.Member.Trial.After(begun) {

@@ -60,7 +60,7 @@ func Update(tx store.Tx, g *cluster.Grant, change Change) error {
 		}
 		if known && was.MountPoint != n.MountPoint {
 			n.Warnings = append(slices.Clip(n.Warnings), fmt.Sprintf("its mount point has changed from %q to %q; "+
-				"if its disk is only unmounted, stop its instances, mount the disk, and add the node again", was.MountPoint, n.MountPoint))
+				"mount its disk if that is missing, and then add the node once more, which starts the instances that wait", was.MountPoint, n.MountPoint))
 		}
 		g.Nodes = append(g.Nodes, n)
 	}

@@ -148,7 +148,7 @@ func (p *planner) judge() bool {
 		case m.exitedForGood():
 			p.fail(m, fmt.Sprintf("%s has exited with an error: %s", m.Name, m.Reason))
 			return true
-		case m.excused(), p.awaitsGrant(m): // at least half of the deadline is left when it can be judged again
+		case m.excused(), state.UpdateAwaitsGrant(s, &m.Instance): // at least half of the deadline is left when it can be judged again
 			if p.reached(m.Member.Trial.Add(time.Duration(p.policy.Deadline)/2)) && p.edit(m) {
 				m.Member.Trial = p.s.now
 			}
@@ -175,14 +175,6 @@ func (p *planner) judge() bool {
 		return true
 	}
 	return false
-}
-
-// awaitsGrant reports whether an instance waits for a disk or device that no rollback could do
-// without. Its update then continues when that returns.
-func (p *planner) awaitsGrant(m *member) bool {
-	previous := p.service.Previous
-	return state.AwaitsGrant(m.Instance) && (previous == nil || p.service.Rollout.Back ||
-		slices.Equal(previous.Spec.HostMounts, m.Spec.HostMounts) && slices.Equal(previous.Spec.Devices, m.Spec.Devices))
 }
 
 // crashPatience is how long a program may keep crashing after the rest of its project has started.

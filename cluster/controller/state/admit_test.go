@@ -104,6 +104,7 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	original := f.instances(sizedWorkload(f.red.ID, 0), 1)[0]
 	original.Desired, original.State, original.Generation = "", "", 0
 	fill(t, reflect.ValueOf(&original).Elem())
+	original.Spec.HostMounts, original.Spec.Devices = nil, nil // no grant suits both
 	f.must(func(tx store.Tx) error {
 		subnet, err := Subnets.Get(tx, original.Subnet)
 		subnet.Network = original.Network

@@ -162,6 +162,13 @@ func AwaitsGrant(i cluster.Instance) bool {
 	return i.State == cluster.Starting && i.Cause == cluster.CauseGrant && i.Desired == cluster.WantActive
 }
 
+// UpdateAwaitsGrant reports whether a service's instance waits for a disk or device that no
+// rollback could do without. Its update then has no deadline, and continues when that returns.
+func UpdateAwaitsGrant(s *cluster.Service, i *cluster.Instance) bool {
+	return AwaitsGrant(*i) && (s.Previous == nil || s.Rollout.Back ||
+		slices.Equal(s.Previous.Spec.HostMounts, i.Spec.HostMounts) && slices.Equal(s.Previous.Spec.Devices, i.Spec.Devices))
+}
+
 // ExclusiveGrant returns a grant that an instance of a workload must not use at the same time as
 // its replacement, or "".
 func ExclusiveGrant(r store.Reader, tenant string, spec cluster.WorkloadSpec) string {
