@@ -1,11 +1,9 @@
 package container_test
 
 import (
-	"bytes"
 	"context"
 	"debug/elf"
-	"errors"
-	"io"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -13,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
+	"github.com/ciaocloud/ciao/internal/registrytest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -20,16 +19,16 @@ func TestProgramDecidesTheArchitecture(t *testing.T) {
 	require.Docker(t)
 	require.Root(t)
 	n := newNode(t, "")
-	reference := "ciao-test/foreign:" + random(4)
-	layers := [][]byte{exported(t, n), archivetest.Files{"usr/local/bin/foreign": archivetest.Program(elf.EM_IA_64)}.Tar(t)}
-	answer, err := n.engine.ImageLoad(t.Context(), bytes.NewReader(archivetest.Docker(t, archivetest.Image{Architecture: "s390x", Layers: layers, Names: []string{reference}})))
-	require.NoError(t, err)
-	_, err = io.ReadAll(answer.Body)
-	require.NoError(t, errors.Join(err, answer.Body.Close()))
+	base, program := exported(t, n), archivetest.Files{"usr/local/bin/foreign": archivetest.Program(elf.EM_IA_64)}.Tar(t)
+	config := fmt.Appendf(nil, `{"os": "linux", "architecture": "s390x", "config": {}, "rootfs": {"type": "layers", "diff_ids": [%q, %q]}}`,
+		registrytest.Digest(base), registrytest.Digest(program))
+	reference := registrytest.Start(t).Push(t, "foreign:1", config, base, program).Reference
 	t.Cleanup(func() { n.engine.ImageRemove(context.Background(), reference, image.RemoveOptions{Force: true}) })
 
 	mislabelled, foreign := n.instance(t, untilStopped), n.instance(t, untilStopped)
 	mislabelled.Spec.Image, foreign.Spec.Image, foreign.Spec.Command = reference, reference, []string{"foreign"}
+	login := puller{}.with(registrytest.Password).instance.Login
+	mislabelled.Login, foreign.Login = login, login
 	foreign.Spec.Environment = map[string]string{"PATH": "/bin:/usr/local/bin"}
 	for _, err := range []error{n.driver.Pull(t.Context(), foreign), n.driver.Create(t.Context(), foreign, nil)} {
 		if cluster.CauseOf(err) != cluster.CauseArchitecture || !strings.Contains(err.Error(), "it is for s390x") {
