@@ -61,4 +61,4 @@ packages:
   script:
     - make packages
   artifacts:
-    paths: [bin/*.deb, bin/*.rpm]
+    paths: [bin/*.deb, bin/*.rpm, bin/arm64/*.deb, bin/arm64/*.rpm]

@@ -43,13 +43,23 @@ clients: ## Build the ciao client for macOS, Windows and Linux in bin/clients/OS
 # A version that begins with a digit and grows, for package managers.
 PACKAGE_VERSION = $(or $(patsubst v%,%,$(shell git describe --tags --exact-match 2>/dev/null)),0.0.$(shell git show -s --format=%ct)+$(shell git rev-parse --short HEAD))
 
-.PHONY: packages
-packages: build ## Make ciao's .deb and .rpm in bin/
+# What each architecture's packages recommend for VMs, as in internal/arch.
+vms.amd64 = DEB_QEMU=qemu-system-x86 DEB_UEFI=ovmf RPM_QEMU=qemu-system-x86-core RPM_UEFI=edk2-ovmf
+vms.arm64 = DEB_QEMU=qemu-system-arm DEB_UEFI=qemu-efi-aarch64 RPM_QEMU=qemu-system-aarch64-core RPM_UEFI=edk2-aarch64
+
+.PHONY: packages packages-amd64 packages-arm64 completions
+packages: packages-amd64 packages-arm64 ## Make ciao's .deb and .rpm in bin/, and the other architecture's in bin/ARCH/; packages-ARCH makes one
+
+packages-%: BIN = bin$(addprefix /,$(filter-out $(shell $(GO) env GOARCH),$*))
+packages-amd64 packages-arm64: packages-%: completions
+	@GOARCH=$* $(GO) build $(QUICK) -ldflags '$(LDFLAGS)' -o $(BIN)/ $(PROGRAMS)
+	@for format in deb rpm; do ARCH=$* BIN=$(BIN) VERSION=$(PACKAGE_VERSION) $(vms.$*) \
+	  $(GO) tool -modfile=cluster/install/packaging/tools.mod nfpm package --config cluster/install/packaging/nfpm.yaml --packager $$format --target $(BIN)/; done
+
+completions: build
 	@mkdir -p bin/completions/{bash,zsh,fish}
 	@for name in ciao singlevm ccloudvm; do for file in bash/$$name zsh/_$$name fish/$$name.fish; do \
 	  bin/$$name completion $${file%/*} >bin/completions/$$file; done; done
-	@for format in deb rpm; do ARCH=$$($(GO) env GOARCH) VERSION=$(PACKAGE_VERSION) \
-	  $(GO) tool -modfile=cluster/install/packaging/tools.mod nfpm package --config cluster/install/packaging/nfpm.yaml --packager $$format --target bin/; done
 
 include tests.mk
 

@@ -14,6 +14,7 @@ check: ## Run the linters, and check imports, generated text and released names
 	@$(GO) mod verify >/dev/null && $(GO) mod tidy -diff
 	@$(GO) vet $(QUICK) -tags browser ./...
 	@for target in darwin/arm64 windows/amd64 linux/arm64; do $(BUILD_CLIENT) -o /dev/null ./cluster/cmd/ciao; done
+	@GOARCH=arm64 $(GO) build $(QUICK) $(PROGRAMS)
 	@$(STATICCHECK) -tags browser ./...
 	@{ hash shellcheck perl mypy tsc && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
 	@internal/tree/lint-scripts
@@ -37,7 +38,7 @@ TESTRUN = SUDO=$(call quote,$(SUDO)) bin/testrun -tier $(TIER) -kind $(KIND) -ru
 # Installs what the selected tests need beyond the fast tier.
 SLOW = $(filter slow release,$(TIER))
 EXTRAS = $(if $(SLOW),--browser --firefox --ceph,$(if $(filter push,$(TIER)),$(if $(findstring browser,$(KIND)),--browser)))
-INSTALL_EXTRAS = $(if $(EXTRAS),bin/singlevm install --tests --no-start $(EXTRAS);) $(if $(SLOW),internal/tree/get-rclone;) mkdir -p bin/screenshots
+INSTALL_EXTRAS = $(if $(EXTRAS),bin/singlevm install --tests --no-start $(EXTRAS);) $(if $(SLOW),internal/tree/get-rclone; bin/ccloudvm setup --arch arm64;) mkdir -p bin/screenshots
 
 .PHONY: test
 test: TIER ?= $(if $(value RUN)$(filter-out ./...,$(PKG)),push,fast)

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Tenant is a temporary tenant of one test, for which the operator acts. Its methods end the test
@@ -89,7 +90,7 @@ func (c *Cluster) recipe(kind cluster.Kind, name, script string) api.CreateWorkl
 // machine is a workload of virtual machines that idle until they are stopped.
 func (c *Cluster) machine(name string) api.CreateWorkload {
 	return api.CreateWorkload{
-		Name: name, Kind: cluster.KindVM, Image: c.tiny.name, Requirements: api.Requirements{VCPUs: 1, MemoryMiB: 96}, StopGrace: "2s",
+		Name: name, Kind: cluster.KindVM, Image: c.tiny.name, Requirements: api.Requirements{VCPUs: 1, MemoryMiB: max(96, arch.Host().MinMemoryMiB)}, StopGrace: "2s",
 	}
 }
 

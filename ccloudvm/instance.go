@@ -30,6 +30,7 @@ type Instance struct {
 	Reason   string     `json:"reason,omitempty"` // how it came to be stopped or failed
 	Workload string     `json:"workload"`
 	Image    string     `json:"image"`
+	Arch     string     `json:"arch"`
 	Address  netip.Addr `json:"address"` // the host's address the ports are on
 	// port of Address that leads to the guest's SSH server
 	SSHPort     int       `json:"ssh_port"`

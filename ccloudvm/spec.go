@@ -3,6 +3,8 @@ package ccloudvm
 import (
 	"cmp"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Spec is the first document of a workload file: which image to boot and which machine to boot it
@@ -67,6 +69,9 @@ func IsDigestList(digest string) bool {
 
 // VM is the machine a workload runs on.
 type VM struct {
+	// Arch is amd64 or arm64. Files default to the host's; see [VM.Architecture] for loaded specs.
+	Arch string `json:"arch,omitempty"`
+
 	MemMiB  int     `json:"mem_mib,omitempty"`
 	CPUs    int     `json:"cpus,omitempty"`
 	DiskGiB int     `json:"disk_gib,omitempty"`
@@ -85,6 +90,9 @@ type VM struct {
 	// Egress limits what the guest can connect to.
 	Egress Egress `json:"egress,omitempty" single:"true" null:"refused" want:"none, any or a list of hosts"`
 }
+
+// Architecture returns the architecture of a loaded or stored spec, which may omit amd64.
+func (vm VM) Architecture() string { return cmp.Or(vm.Arch, arch.AMD64) }
 
 // Egress is an allow-list of hosts (package egress), or one of the two keywords below. An empty one
 // is unset, and allows everything.

@@ -21,5 +21,5 @@ workloads:
       content: hello
     runcmd:
     - echo "$(cat /etc/greeting) from $(hostname)" > /dev/console
-  requirements: {vcpus: 1, memory_mib: 128}
+  requirements: {vcpus: 1, memory_mib: 256}
   stop_grace: 10s

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/workloads"
 )
 
@@ -110,6 +111,9 @@ func builtInWorkloads() (all []config.Workload, err error) {
 		file, err := config.ParseWorkload(name, data)
 		if err != nil {
 			return nil, err
+		}
+		if needs := &file.Spec.Requirements; file.Spec.Kind == cluster.KindVM {
+			needs.MemoryMiB = max(needs.MemoryMiB, arch.Host().MinMemoryMiB)
 		}
 		all = append(all, file)
 	}

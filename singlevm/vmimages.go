@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm/image"
@@ -121,6 +122,7 @@ func give(ctx context.Context, operator *client.Client, name, disk, digest strin
 		return err
 	}
 	wanted := api.CreateImage{Name: name, Visibility: cluster.Public, Format: cluster.FormatQcow2, Bytes: info.Size(), Digest: digest}
+	wanted.Architecture = cluster.Architecture(runtime.GOARCH)
 	if _, err := operator.CreateImage(ctx, wanted); err != nil && !errors.Is(err, cluster.ErrExists) {
 		return fmt.Errorf("create image %s: %w", name, err)
 	}

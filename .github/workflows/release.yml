@@ -84,3 +84,5 @@ jobs:
           path: |
             bin/*.deb
             bin/*.rpm
+            bin/arm64/*.deb
+            bin/arm64/*.rpm

@@ -144,7 +144,7 @@ func TestMachinePackages(t *testing.T) {
 		if len(files) != 1 {
 			t.Fatalf("the job built %v as %s", files, pattern)
 		}
-		if filepath.Ext(pattern) == ".deb" {
+		if pattern == "bin/*.deb" {
 			require.NoError(t, exec.CommandContext(t.Context(), "dpkg-deb", "--extract", files[0], root).Run())
 		}
 	}

@@ -7,10 +7,12 @@ import (
 	"context"
 	"embed"
 	"errors"
-	"io/fs"
 	"path/filepath"
+	"strings"
+	"testing/fstest"
 
 	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Start is the command that runs the server in every image. It works as root and as the program's
@@ -81,8 +83,16 @@ func Build(ctx context.Context, report image.Report) (dir string, err error) {
 //go:embed build
 var scripts embed.FS
 
+// extraction translates the scripts, which are written for amd64, to this machine's architecture.
 func extraction() image.Extraction {
-	files, _ := fs.Sub(scripts, "build") // the name is valid
+	from, to := arch.Of(arch.AMD64), arch.Host()
+	translate := strings.NewReplacer(from.Name, to.Name, from.Loader, to.Loader)
+	files := fstest.MapFS{}
+	entries, _ := scripts.ReadDir("build") // reading embedded files cannot fail
+	for _, entry := range entries {
+		text, _ := scripts.ReadFile("build/" + entry.Name())
+		files[entry.Name()] = &fstest.MapFile{Data: []byte(translate.Replace(string(text)))}
+	}
 	return image.Extraction{
 		Name:     "programs",
 		Suite:    "bookworm",

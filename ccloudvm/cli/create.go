@@ -36,6 +36,7 @@ func (c *command) create() *cli.Command {
 			&cli.IntFlag{Name: "count", Destination: &count, Usage: "create `NUMBER` instances: NAME-1 and so on"},
 			cloudInitFlag(&config),
 			o.diskFlag(),
+			archFlag(&req.Arch),
 			&cli.StringFlag{Name: "hostip", Destination: &o.hostIP, Usage: "host `ADDRESS` for ports; 0.0.0.0 is all (default the instance's)"},
 			&cli.BoolFlag{Name: "package-upgrade", Destination: &req.PackageUpgrade, Usage: "upgrade the distribution's packages"},
 			&cli.BoolFlag{Name: "fresh", Destination: &req.Fresh, Usage: "run the set-up even if a cached result exists"},

@@ -48,11 +48,13 @@ func (c *command) listImages() *cli.Command {
 
 // getImage is pull and build.
 func (c *command) getImage(name, usage string, policy image.Policy) *cli.Command {
+	var architecture string
 	example := "ccloudvm image " + name + " debian-12"
 	return &cli.Command{
 		Name: name, ArgsUsage: "IMAGE", Usage: usage, UsageText: "  " + example, BashComplete: completeImage,
+		Flags: []cli.Flag{archFlag(&architecture)},
 		Action: c.withStore(func(run *cli.Context, store *image.Store) error {
-			request := image.Request{Name: run.Args().First(), Policy: policy}
+			request := image.Request{Name: run.Args().First(), Policy: policy, Arch: architecture}
 			if strings.Contains(request.Name, "://") {
 				request = image.Request{Source: image.Source{URL: request.Name}}
 			}

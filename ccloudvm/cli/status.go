@@ -41,6 +41,7 @@ var columns = []column{
 	{Title: "reason", Value: func(i ccloudvm.Instance) string { return i.Reason }},
 	{Title: "workload", Value: func(i ccloudvm.Instance) string { return i.Workload }},
 	{Title: "image", Value: func(i ccloudvm.Instance) string { return i.Image }},
+	{Title: "architecture", Value: func(i ccloudvm.Instance) string { return i.Arch }},
 	{Title: "address", Value: address},
 	{Title: "ssh", Value: func(i ccloudvm.Instance) string { return i.SSHCommand }},
 	{Title: "cpus", Value: func(i ccloudvm.Instance) string { return strconv.Itoa(i.CPUs) }},

@@ -102,13 +102,14 @@ func (c *command) checkWorkload() *cli.Command {
 
 func (c *command) explainWorkload() *cli.Command {
 	var config []string
+	var architecture string
 	explain := &cli.Command{
 		Name: "explain", ArgsUsage: "WORKLOAD|FILE", Usage: "Show the merged workload, the source of each value, and the QEMU command line",
 		UsageText: "  ccloudvm workloads explain docker\n  ccloudvm workloads explain docker -o json", BashComplete: c.completeWorkload,
-		Flags:  []cli.Flag{cloudInitFlag(&config), c.output.FormatFlag()},
+		Flags:  []cli.Flag{archFlag(&architecture), cloudInitFlag(&config), c.output.FormatFlag()},
 		Before: func(*cli.Context) error { return c.output.Check() },
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
-			req := instance.CreateRequest{Workload: run.Args().First()}
+			req := instance.CreateRequest{Workload: run.Args().First(), Arch: architecture}
 			var err error
 			if req.CloudInit, err = c.cloudInit(run, m, config); err != nil {
 				return err

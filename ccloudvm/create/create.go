@@ -36,7 +36,7 @@ func Instance(ctx context.Context, m *instance.Manager, req instance.CreateReque
 func newCreation(ctx context.Context, m *instance.Manager, req instance.CreateRequest, report instance.Report) (*creation, error) {
 	c := &creation{Manager: m, request: req, began: time.Now(), phases: phases{report: report}}
 	c.workspace = m.Caller.Workspace(ctx)
-	c.workspace.PackageUpgrade = req.PackageUpgrade
+	c.workspace.PackageUpgrade, c.workspace.Arch = req.PackageUpgrade, req.Arch
 	if err := c.load(ctx); err != nil {
 		return nil, err
 	}
@@ -117,6 +117,9 @@ func (c *creation) readWorkload(ctx context.Context) error {
 // load reads the workload and checks that this host can run it.
 func (c *creation) load(ctx context.Context) error {
 	if err := c.read(ctx); err != nil {
+		return err
+	}
+	if err := c.checkForeign(); err != nil {
 		return err
 	}
 	w := c.workload

@@ -134,11 +134,11 @@ func (c *creation) validLayers(ctx context.Context, key string) (names []string)
 // whether the guest can resume from the layer's RAM snapshot.
 func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Layer, fits bool, err error) {
 	r := c.record
-	accelerator, err := c.Prober.Choose(ctx, r.Accelerator)
+	accelerator, err := c.ProberFor(r.Spec).Choose(ctx, r.Accelerator)
 	if err != nil {
 		return nil, false, ccloudvm.HostError("cannot choose an accelerator", err)
 	}
-	shape, err := c.draft.Shape(instance.LimitNesting(ctx, c.Prober, accelerator, r.Spec))
+	shape, err := c.draft.Shape(instance.LimitNesting(ctx, c.ProberFor(r.Spec), accelerator, r.Spec))
 	if err != nil {
 		return nil, false, err
 	}

@@ -51,6 +51,9 @@ func (c *creation) layerKey() (string, error) {
 	}
 	every = append(every, c.Caller.Authorities().PEM...)
 	every = append(every, r.Spec.VM.Egress...) // a set-up may have ignored a refused download
+	if r.Spec.VM.Arch != "" {
+		every = append(every, r.Spec.VM.Arch)
+	}
 	files := map[string]layer.FileState{r.Image.Disk: {}}
 	for _, name := range r.Spec.Programs {
 		files[c.program(name)] = layer.FileState{}

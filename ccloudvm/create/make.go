@@ -111,7 +111,7 @@ func (c *creation) fitDisk(ctx context.Context) error {
 
 // imageRequest returns the request for a spec's base image.
 func imageRequest(spec ccloudvm.Spec, policy image.Policy) image.Request {
-	request := image.Request{Name: spec.BaseImage, Packages: spec.Packages, Policy: policy}
+	request := image.Request{Name: spec.BaseImage, Packages: spec.Packages, Policy: policy, Arch: spec.VM.Architecture()}
 	if spec.BaseImageURL != "" {
 		request.Source = image.Source{URL: spec.BaseImageURL, Digest: spec.BaseImageDigest}
 		if ccloudvm.IsDigestList(spec.BaseImageDigest) {

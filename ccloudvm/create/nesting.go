@@ -6,6 +6,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // checkNested warns if the guest will run VMs without reliable KVM, or rejects its workload.
@@ -14,11 +15,18 @@ func (c *creation) checkNested(ctx context.Context) error {
 	if !spec.NeedsNestedVM && len(spec.Images) == 0 {
 		return nil
 	}
-	a, err := c.Prober.Choose(ctx, c.request.Accelerator)
+	if guest := arch.Of(spec.VM.Architecture()); !guest.PC {
+		if spec.NeedsNestedVM {
+			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "the workload sets needs_nested_vm, but " + guest.Name + " guests have no nested KVM: remove the key, or use --arch amd64"}
+		}
+		c.phases.say(instance.Message, "warning: %s guests have no nested KVM, so VMs inside this one are very slow", guest.Name)
+		return nil
+	}
+	a, err := c.ProberFor(spec).Choose(ctx, c.request.Accelerator)
 	if err != nil {
 		return ccloudvm.HostError("cannot choose an accelerator", err)
 	}
-	warning, err := judgeNesting(c.Prober.Nesting(ctx, a.Kind), a.Kind, spec.NeedsNestedVM)
+	warning, err := judgeNesting(c.ProberFor(spec).Nesting(ctx, a.Kind), a.Kind, spec.NeedsNestedVM)
 	if warning != "" {
 		c.phases.say(instance.Message, "warning: %s", warning)
 	}

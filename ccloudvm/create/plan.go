@@ -27,7 +27,7 @@ type holder interface {
 // Preview loads, merges and checks a workload as [Instance] does, but creates nothing.
 func Preview(ctx context.Context, m *instance.Manager, req instance.CreateRequest) (Plan, error) {
 	c := &creation{Manager: m, request: req, workspace: m.Caller.Workspace(ctx)}
-	c.workspace.PackageUpgrade = req.PackageUpgrade
+	c.workspace.PackageUpgrade, c.workspace.Arch = req.PackageUpgrade, req.Arch
 	if err := c.read(ctx); err != nil {
 		return Plan{}, err
 	}
@@ -51,10 +51,10 @@ func Preview(ctx context.Context, m *instance.Manager, req instance.CreateReques
 		r.Image, _ = store.Held(imageRequest(r.Spec, req.ImagePolicy))
 	}
 	m.ChooseShares(ctx, r)
-	accelerator, err := m.Prober.Choose(ctx, req.Accelerator)
+	accelerator, err := m.ProberFor(r.Spec).Choose(ctx, req.Accelerator)
 	if err != nil {
 		return plan, ccloudvm.HostError("cannot choose an accelerator", err)
 	}
-	plan.QEMU, err = m.CommandLine(r, instance.LimitNesting(ctx, m.Prober, accelerator, r.Spec))
+	plan.QEMU, err = m.CommandLine(r, instance.LimitNesting(ctx, m.ProberFor(r.Spec), accelerator, r.Spec))
 	return plan, err
 }

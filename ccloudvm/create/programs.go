@@ -10,7 +10,23 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
+
+// checkForeign rejects what a guest of another architecture cannot have.
+func (c *creation) checkForeign() error {
+	spec := c.workload.Spec
+	guest, host := spec.VM.Architecture(), arch.Host().Name
+	switch {
+	case guest == host:
+	case c.request.Accelerator == "kvm":
+		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("an %s host can only emulate an %s guest: omit --accel kvm", host, guest)}
+	case len(spec.Programs)+len(spec.Images) > 0:
+		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf(
+			"the workload gives the guest this host's %s programs or images, which do not run on %s: create it for %[1]s, or run `ccloudvm create debian-12 --arch %[2]s` and install ciao's %[2]s package there", host, guest)}
+	}
+	return nil
+}
 
 // checkPrograms rejects a workload whose programs are missing.
 func (c *creation) checkPrograms() error {

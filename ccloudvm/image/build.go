@@ -41,7 +41,7 @@ func (s *Store) Build(ctx context.Context, r Recipe, report Report) (Image, erro
 	if err != nil {
 		return Image{}, err
 	}
-	img := Image{Name: r.name(), Digest: digest, Format: "qcow2", Append: r.appendFor("/dev/vda"), Origin: Built, Packages: r.Packages}
+	img := Image{Name: r.Name(), Digest: digest, Format: "qcow2", Append: r.appendFor("/dev/vda"), Origin: Built, Packages: r.Packages}
 	img.Arch = storedArch(arch.Of(r.Arch))
 	if r.Boots {
 		img.Append = ""

@@ -21,6 +21,11 @@ func TestDigestsAreThoseOfUsersImages(t *testing.T) {
 		{Recipe{Suite: "trixie", Packages: []string{"git", "make"}}, "recipe:1a4c3c53b29d88c854e8f125695a98ce"},
 		{Recipe{Suite: "bookworm", Boots: true}, "recipe:4a95f53292de418a3c8e84706f02f319"},
 	} {
+		test.recipe.Arch = arch.ARM64
+		if test.recipe.Digest() == test.want {
+			t.Errorf("%+v has the digest of amd64", test.recipe)
+		}
+		test.recipe.Arch = arch.AMD64
 		if got := test.recipe.Digest(); got != test.want {
 			t.Errorf("%+v: %s, want %s", test.recipe, got, test.want)
 		}

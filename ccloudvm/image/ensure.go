@@ -98,7 +98,7 @@ func (s *Store) earlier(r Recipe) (newest Image, found bool) {
 	for _, entry := range entries {
 		img, ok := readBuilt(s.path("built", entry.Name()))
 		info, err := entry.Info()
-		if ok && err == nil && info.ModTime().After(made) && img.Name == r.name() && img.Append != "" && slices.Equal(img.Packages, r.normal().Packages) {
+		if ok && err == nil && info.ModTime().After(made) && img.Name == r.Name() && img.Append != "" && slices.Equal(img.Packages, r.normal().Packages) {
 			newest, found, made = img, true, info.ModTime()
 		}
 	}

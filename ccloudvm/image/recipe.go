@@ -65,9 +65,9 @@ func (r Recipe) check() error {
 	return errors.Join(errs...)
 }
 
-// name is the name of the image. It includes any architecture but amd64, so that [Store.earlier]
-// cannot confuse them, not even in releases that know only amd64.
-func (r Recipe) name() string {
+// Name is the name of the image. It includes any architecture but amd64, so that a search by
+// name cannot confuse them, not even in releases that know only amd64.
+func (r Recipe) Name() string {
 	return strings.TrimSuffix("debian-"+r.Suite+"-"+storedArch(arch.Of(r.Arch)), "-")
 }
 

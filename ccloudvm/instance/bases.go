@@ -135,7 +135,7 @@ func (m *Manager) repairBase(ctx context.Context, r *Record) error {
 	entry, _ := image.Find(r.Image.Name)
 	cached, _ := m.Images.List()
 	for _, other := range cached {
-		if other.Name == "debian-"+entry.Suite && other.Kernel != "" {
+		if other.Name == (image.Recipe{Suite: entry.Suite, Arch: r.arch().Name}).Name() && other.Kernel != "" {
 			from.Kernel, from.Initrd = other.Kernel, other.Initrd
 			_, err = bases.Add(ctx, r.Image, from)
 			break

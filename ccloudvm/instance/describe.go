@@ -14,12 +14,12 @@ import (
 
 // ChooseShares decides how each of a record's mounts is presented to the guest.
 func (m *Manager) ChooseShares(ctx context.Context, r *Record) {
-	r.Shares = chooseShares(ctx, r.Spec.VM.Mounts, r.Image, m.Caller.UID == 0)
+	r.Shares = chooseShares(ctx, r.Spec.VM, r.Image, m.Caller.UID == 0)
 }
 
 // Describe fills in what templates see of the instance.
 func (r *Record) Describe(ws *workload.Workspace) {
-	ws.Hostname, ws.UUID = r.Name, r.UUID
+	ws.Hostname, ws.UUID, ws.Arch = r.Name, r.UUID, r.arch().Name
 	if r.Address.IsLoopback() {
 		ws.HostIP = r.Address.String()
 	}
@@ -47,5 +47,5 @@ func (m *Manager) CommandLine(r *Record, accelerator qemu.Accelerator) ([]string
 		return nil, err
 	}
 	arguments, err := vm.Args()
-	return append([]string{qemu.Binary}, arguments...), err
+	return append([]string{r.arch().QEMU}, arguments...), err
 }

@@ -91,7 +91,7 @@ func (d *Draft) Shape(accelerator qemu.Accelerator) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	binary, err := exec.LookPath(qemu.Binary)
+	binary, err := exec.LookPath(r.arch().QEMU)
 	if err != nil {
 		return "", err
 	}
@@ -114,7 +114,7 @@ func processorOf(path string) (lines []string) {
 	}
 	defer f.Close()
 	for scanner := bufio.NewScanner(f); scanner.Scan() && scanner.Text() != ""; {
-		if name, _, _ := strings.Cut(scanner.Text(), "\t"); slices.Contains([]string{"model name", "stepping", "microcode", "flags"}, name) {
+		if name, _, _ := strings.Cut(scanner.Text(), "\t"); slices.Contains([]string{"model name", "stepping", "microcode", "flags", "Features", "CPU implementer", "CPU part"}, name) {
 			lines = append(lines, scanner.Text())
 		}
 	}

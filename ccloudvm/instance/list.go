@@ -75,7 +75,7 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 		SSHCommand: fmt.Sprintf("ssh -F %s %s", m.Layout.SSHConfig(r.Name), r.Name),
 		CPUs:       vm.CPUs, MemMiB: vm.MemMiB, DiskGiB: vm.DiskGiB, Ports: vm.Ports, Mounts: r.Shares, Networks: r.networks(), QEMUPort: vm.QEMUPort,
 		AutoPorts: vm.ForwardsAutomatically(), Created: r.Created, Phases: r.Phases, Directory: m.Layout.Dir(r.Name),
-		Egress: vm.Egress.Or(ccloudvm.Egress{ccloudvm.EgressAny}),
+		Arch: vm.Architecture(), Egress: vm.Egress.Or(ccloudvm.Egress{ccloudvm.EgressAny}),
 	}
 	f := facts{record: r, beingMade: held(m.Layout.Dir(r.Name) + lockSuffix), supervised: held(m.Layout.file(r.Name, supervisorLockFile))}
 	f.run, _ = m.Layout.run(r.Name)

@@ -15,6 +15,7 @@ import (
 // machine returns the QEMU machine of a record. sockets is the directory for its sockets.
 func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) (qemu.Machine, error) {
 	vm := r.Spec.VM
+	accelerator.Arch = vm.Architecture() // older saved states lack it
 	m := qemu.Machine{
 		Name: r.Name, UUID: r.UUID, Accelerator: accelerator, VCPUs: vm.CPUs, MemoryMiB: vm.MemMiB,
 		Boot:     qemu.Boot{Kernel: l.image(r).Kernel, Initrd: l.image(r).Initrd, Append: r.Image.Append},
@@ -43,6 +44,17 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 	}
 	if r.Spec.BIOS != "" {
 		m.Boot.Firmware = l.file(r.Name, biosFile)
+	} else if a := r.arch(); !a.PC && m.Boot.Kernel == "" {
+		if int64(vm.MemMiB) < a.MinMemoryMiB {
+			return m, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("the UEFI firmware for %s needs %d MiB of memory: use a larger --mem or vm.mem_mib", a.Name, a.MinMemoryMiB)}
+		}
+		// Without a file for its variables, snapshots and clones need only the disk.
+		firmware, found := a.FindUEFI()
+		if !found {
+			return m, &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
+				"the UEFI firmware for %s is not installed: run `%s`, or install Debian's package %s", a.Name, a.Setup(), a.UEFIPackage.Apt)}
+		}
+		m.Boot.Firmware = firmware.Code
 	}
 	for _, d := range vm.Drives {
 		disk, err := drive(d)

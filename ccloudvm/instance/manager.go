@@ -35,6 +35,13 @@ type Manager struct {
 	Log *slog.Logger
 }
 
+// ProberFor returns the prober for a spec's architecture.
+func (m *Manager) ProberFor(spec ccloudvm.Spec) qemu.Prober {
+	p := m.Prober
+	p.Arch = spec.VM.Architecture()
+	return p
+}
+
 // Images is where base images come from; *image.Store is one.
 type Images interface {
 	Ensure(ctx context.Context, r image.Request, report image.Report) (image.Image, error)

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 
@@ -25,9 +25,11 @@ func (m *Manager) Check(vm ccloudvm.VM) error {
 
 // checkHost rejects a machine that this host lacks the programs, memory or disk space for.
 func (m *Manager) checkHost(vm ccloudvm.VM) error {
-	for _, program := range []string{qemu.Binary, "qemu-img"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err, Text: program + " is not installed: run `ccloudvm setup`"}
+	a := arch.Of(vm.Architecture())
+	for _, need := range [][2]string{{a.QEMU, a.QEMUPackage.Apt}, {"qemu-img", "qemu-utils"}} {
+		if _, err := exec.LookPath(need[0]); err != nil {
+			return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err, Text: fmt.Sprintf(
+				"%s is not installed: run `%s`, or install Debian's package %s", need[0], a.Setup(), need[1])}
 		}
 	}
 	if total, available := memory(); available > 0 && vm.MemMiB > available {

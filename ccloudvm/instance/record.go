@@ -15,14 +15,15 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // recordVersion is the format of Record. Version 2 added Layer and version 3 added Base. A program
 // that does not know them would delete or replace the disk's backing files. Version 4 added
 // Project, without which an older program would trust the project file. Version 5 added the egress
 // allow-list, which an older program would ignore, and virtiofs mounts, which it would mistake for
-// copied directories.
-const recordVersion = 5
+// copied directories. Version 6 added other architectures, which it would boot as amd64.
+const recordVersion = 6
 
 // Record is the stored configuration of an instance.
 type Record struct {
@@ -67,6 +68,8 @@ type Record struct {
 	// nil unless a project file made the instance
 	Project *Project `json:"project,omitempty"`
 }
+
+func (r *Record) arch() arch.Arch { return arch.Of(r.Spec.VM.Architecture()) }
 
 // Run is what the supervisor records about one run of QEMU.
 type Run struct {
@@ -169,6 +172,8 @@ func (m *Manager) load(name string) (*Record, error) {
 
 func (m *Manager) save(r *Record) error {
 	switch {
+	case r.Spec.VM.Architecture() != arch.AMD64:
+		r.Version = 6
 	case r.Spec.VM.Egress.Restricted() || r.usesVirtiofs():
 		r.Version = 5
 	case r.Project != nil:

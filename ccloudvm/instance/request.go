@@ -18,6 +18,7 @@ type CreateRequest struct {
 	Name           string            // "": made of the workload's
 	Overrides      Overrides
 	PackageUpgrade bool
+	Arch           string       `json:",omitempty"` // amd64 or arm64
 	Accelerator    string       // auto (also ""), kvm or tcg
 	ImagePolicy    image.Policy // where the base image may come from
 	Keep           bool         // keep the instance when its creation fails

@@ -14,8 +14,8 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // ninePOptions are the options of a 9p mount (ADR 27). cache=mmap allows shared mappings, which
@@ -25,13 +25,13 @@ import (
 const ninePOptions = "trans=virtio,version=9p2000.L,msize=512000,cache=mmap,directio,nofail"
 
 // chooseShares chooses the backend of each mount, and records why.
-func chooseShares(ctx context.Context, mounts []ccloudvm.Mount, base image.Image, root bool) []ccloudvm.Share {
+func chooseShares(ctx context.Context, vm ccloudvm.VM, base image.Image, root bool) []ccloudvm.Share {
 	var shares []ccloudvm.Share
-	if len(mounts) == 0 {
+	if len(vm.Mounts) == 0 {
 		return nil
 	}
-	lacks := lacks9P(ctx, base)
-	for _, m := range mounts {
+	lacks := lacks9P(ctx, arch.Of(vm.Architecture()), base)
+	for _, m := range vm.Mounts {
 		s := ccloudvm.Share{Mount: m, Backend: ccloudvm.Backend9P, Why: "QEMU and the guest's kernel support it, and it needs no privileges"}
 		if lacks != "" {
 			s.Backend, s.Why = ccloudvm.BackendSync, lacks
@@ -56,13 +56,13 @@ func chooseShares(ctx context.Context, mounts []ccloudvm.Mount, base image.Image
 }
 
 // lacks9P returns why 9p cannot be used, or "".
-func lacks9P(ctx context.Context, base image.Image) string {
+func lacks9P(ctx context.Context, a arch.Arch, base image.Image) string {
 	if strings.Contains(strings.ToLower(base.Disk+base.Name), "genericcloud") {
 		return "copied, because the kernel of genericcloud images has no 9p"
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, qemu.Binary, "-device", "help").Output()
+	out, err := exec.CommandContext(ctx, a.QEMU, "-device", "help").Output()
 	if err != nil || !strings.Contains(string(out), `"virtio-9p-pci"`) {
 		return "copied, because this QEMU was built without 9p"
 	}

@@ -30,6 +30,7 @@ func Supervise(ctx context.Context, layout Layout, prober qemu.Prober, name, id 
 	if err := readJSON(layout.file(name, recordFile), &record); err != nil {
 		return err
 	}
+	prober.Arch = record.arch().Name
 	s := &supervisor{layout: layout, record: &record, prober: prober, log: log, run: Run{ID: id}}
 	s.resumed, s.reset = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.live.set(&record)

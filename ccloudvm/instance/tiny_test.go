@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -48,20 +49,26 @@ func startTiny(t *testing.T, m *Manager, r *Record) {
 // tinyDisk is the instance without its first start.
 func tinyDisk(t *testing.T, m *Manager, name string, networks ...string) *Record {
 	t.Helper()
+	return tinyDiskFor(t, m, arch.Host().Name, name, networks...)
+}
+
+func tinyDiskFor(t *testing.T, m *Manager, architecture, name string, networks ...string) *Record {
+	t.Helper()
 	require.Guest(t)
+	require.Emulator(t, architecture)
 	store, err := image.Open("")
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &Record{Name: name, Workload: "tiny", UUID: uuid.NewString(), User: "root", Accelerator: "tcg", Complete: true, Created: time.Now(),
-		Spec: ccloudvm.Spec{VM: ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}}}
+		Spec: ccloudvm.Spec{VM: ccloudvm.VM{Arch: architecture, MemMiB: max(128, int(arch.Of(architecture).MinMemoryMiB)), CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}}}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	r.Image, err = store.Tiny(t.Context(), nil)
+	r.Image, err = store.TinyFor(t.Context(), architecture, nil)
 	must(err)
 	names, err := m.Names()
 	must(err)
@@ -83,6 +90,13 @@ func tinyDisk(t *testing.T, m *Manager, name string, networks ...string) *Record
 		NetworkConfig: network}))
 	must(m.save(r))
 	return r
+}
+
+// TestArm64BootsByUEFI boots a disk with a boot loader, as downloaded images have.
+func TestArm64BootsByUEFI(t *testing.T) {
+	require.Slow(t)
+	m := testManager(t)
+	startTiny(t, m, tinyDiskFor(t, m, arch.ARM64, "vm"))
 }
 
 // paused stops a guest and lets it go on, as a full disk of the host does.

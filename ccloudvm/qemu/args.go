@@ -128,6 +128,10 @@ func (a *args) base(m Machine) {
 		a.add("-device", "virtio-balloon-pci,free-page-reporting=on,addr=0x1d")
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Credentials)) {
+		if !m.arch().PC && m.Boot.Kernel != "" { // it has no SMBIOS without UEFI
+			a.add("-fw_cfg", "name=opt/io.systemd.credentials/"+escape(name)+",string="+escape(m.Credentials[name]))
+			continue
+		}
 		value := base64.StdEncoding.EncodeToString([]byte(m.Credentials[name]))
 		a.add("-smbios", "type=11,value=io.systemd.credential.binary:"+escape(name)+"="+value)
 	}

@@ -35,7 +35,7 @@ func find(binary string, a arch.Arch) (string, error) {
 	binary = cmp.Or(binary, a.QEMU)
 	path, err := exec.LookPath(binary)
 	if err != nil {
-		return "", fmt.Errorf("%s is not installed (run `%s`): %w", binary, a.Setup(), err)
+		return "", fmt.Errorf("%s is not installed (run `%s`, or install Debian's package %s): %w", binary, a.Setup(), a.QEMUPackage.Apt, err)
 	}
 	return path, nil
 }

@@ -18,6 +18,15 @@ func TestTrialGuestReachesItsExitUnderEmulation(t *testing.T) {
 	}
 }
 
+func TestArm64TrialGuestPowersOff(t *testing.T) {
+	require.Slow(t) // only that tier installs the emulator
+	require.Emulator(t, "arm64")
+	result, err := Prober{Arch: "arm64"}.trial(t.Context(), Accelerator{Kind: TCG}, emulationLimit)
+	if err != nil || result.Failure != "" {
+		t.Fatalf("trial under TCG = %q, %v; want the guest to run", result.Failure, err)
+	}
+}
+
 func TestChooseAgreesWithATrialOfTheRealThing(t *testing.T) {
 	require.QEMU(t)
 	dir := t.TempDir()

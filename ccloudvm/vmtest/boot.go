@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -27,6 +28,13 @@ type Options struct {
 	Packages  []string // in the image
 	MemoryMiB int      // default 1024
 	Change    func(*qemu.Machine)
+	Files     []*os.File // as in [qemu.Launch]
+}
+
+// Arm64 returns the options of an arm64 guest with what ciao's package depends on. Tests share its
+// image, because an emulated build takes many minutes.
+func Arm64() Options {
+	return Options{Arch: arch.ARM64, Packages: []string{"apparmor", "busybox-static", "dnsmasq-base", "docker.io", "iptables", "nftables", "restic", "tini"}}
 }
 
 // Machine is a running guest.
@@ -36,6 +44,8 @@ type Machine struct {
 	Process      qemu.Process
 	Access       guest.Access
 	Client       *guest.Client
+
+	files []*os.File
 }
 
 // Monitor is the socket that tests may use.
@@ -50,13 +60,15 @@ func (m *Machine) Console() string { return filepath.Join(m.Dir, "console.log") 
 func Boot(t *testing.T, o Options) *Machine {
 	t.Helper()
 	require.Guest(t)
-	m := &Machine{Dir: t.TempDir()}
-	m.describe(t, baseImage(t, o), o)
+	require.Emulator(t, o.Arch)
+	m := &Machine{Dir: t.TempDir(), files: o.Files}
+	m.describe(t, BaseImage(t, o), o)
 	m.start(t)
 	return m
 }
 
-func baseImage(t *testing.T, o Options) image.Image {
+// BaseImage returns the image that [Boot] uses, and builds it if necessary.
+func BaseImage(t *testing.T, o Options) image.Image {
 	t.Helper()
 	store, err := image.Open("")
 	if err != nil {
@@ -104,7 +116,7 @@ func (m *Machine) start(t *testing.T) {
 	t.Helper()
 	started := time.Now()
 	var err error
-	if m.Process, err = qemu.Start(t.Context(), qemu.Launch{Machine: m.Description, Dir: m.Dir}); err != nil {
+	if m.Process, err = qemu.Start(t.Context(), qemu.Launch{Machine: m.Description, Dir: m.Dir, Files: m.files}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {

@@ -10,14 +10,16 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // GoRoot returns the root of the Go toolchain that the host uses in the checkout. It returns "" if
-// there is none, or if the toolchain cannot be mounted because it has symbolic links to other
-// directories, as Debian's does. go(1) runs only for workloads that call GoRoot.
+// there is none, if the guest has another architecture, or if the toolchain has symbolic links to
+// other directories, as Debian's does. go(1) runs only for workloads that call GoRoot.
 func (w Workspace) GoRoot() string {
 	root := w.askGo("GOROOT")
-	if root == "" {
+	if root == "" || !arch.Of(w.Arch).Native() {
 		return ""
 	}
 	for _, part := range []string{"bin/go", "pkg/tool", "src"} {

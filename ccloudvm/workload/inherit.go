@@ -37,6 +37,7 @@ func inherit(parent, child ccloudvm.Spec) ccloudvm.Spec {
 
 func inheritVM(parent, child ccloudvm.VM) ccloudvm.VM {
 	return ccloudvm.VM{
+		Arch:      cmp.Or(child.Arch, parent.Arch),
 		MemMiB:    cmp.Or(child.MemMiB, parent.MemMiB),
 		CPUs:      cmp.Or(child.CPUs, parent.CPUs),
 		DiskGiB:   cmp.Or(child.DiskGiB, parent.DiskGiB),

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Workload is a workload with everything it inherits.
@@ -45,15 +46,28 @@ func Load(ctx context.Context, finder Finder, ref string, ws Workspace) (*Worklo
 
 // load implements Load. If top is not nil, it is the workload's own file, already parsed.
 func load(ctx context.Context, finder Finder, ref string, ws Workspace, top *level) (*Workload, error) {
+	requested := ws.Arch
+	ws.Arch = arch.Of(requested).Name
 	chain, err := ancestors(ctx, finder, ref, &ws, top)
 	w := &Workload{Name: ref, Origins: map[string]Position{}, chain: chain}
 	if err != nil {
 		return nil, w.withConfigs(err, ws)
 	}
+	target, err := chooseArch(chain, requested)
+	if err != nil {
+		return nil, err
+	}
+	if target.Name != ws.Arch { // the templates have seen the wrong one
+		ws.Arch = target.Name
+		return load(ctx, finder, ref, ws, top)
+	}
 	for _, l := range chain {
 		w.Spec = inherit(w.Spec, l.spec)
 		maps.Copy(w.Origins, scalars(l.origins))
 		w.Warnings = append(w.Warnings, l.warnings...)
+	}
+	if err := w.setArch(target); err != nil {
+		return nil, err
 	}
 	w.Spec = complete(w.Spec)
 	w.Spec.Workload = cmp.Or(w.Spec.Workload, ref)
@@ -97,6 +111,7 @@ func (w *Workload) withConfigs(err error, ws Workspace) error {
 
 // rehearsal is a workspace with stand-ins for what is not known before an instance is made.
 func (w *Workload) rehearsal(ws Workspace) *Workspace {
+	ws.Arch = w.Spec.VM.Architecture()
 	ws.Hostname, ws.UUID, ws.HostIP = cmp.Or(ws.Hostname, "name"), cmp.Or(ws.UUID, "uuid"), cmp.Or(ws.HostIP, "127.0.0.2")
 	ws.PublicKey, ws.Packages = cmp.Or(ws.PublicKey, "ssh-ed25519 AAAA"), w.Spec.Packages
 	if len(ws.Mounts) == 0 {
@@ -206,6 +221,7 @@ func (w *Workload) CloudConfig(ws Workspace, before, after Source, also ...Sourc
 
 // merged is the cloud-config of the whole chain, or everything that is wrong with it.
 func (w *Workload) merged(ws *Workspace, before, after Source, step func() func(int, string) string, also ...Source) (*cloudConfig, error) {
+	ws.Arch = w.Spec.VM.Architecture()
 	every := func(s Source) *level {
 		return &level{config: document{file: s.Origin, line: 1, text: string(s.Text), empty: len(s.Text) == 0, final: true}}
 	}

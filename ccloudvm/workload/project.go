@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Project is what a project file says about one machine, besides its spec.
@@ -49,7 +50,9 @@ func LoadProject(ctx context.Context, finder Finder, file string, ws Workspace) 
 	if err != nil {
 		return nil, err
 	}
-	top, err := finder.parse(src, &ws)
+	native := ws
+	native.Arch = arch.Host().Name
+	top, err := finder.parse(src, &native)
 	if err != nil {
 		return nil, err
 	}
@@ -65,22 +68,38 @@ func LoadProject(ctx context.Context, finder Finder, file string, ws Workspace) 
 	}
 	var machines []Machine
 	for _, name := range names {
-		own, l := top.project.Machines[name], *top
-		l.spec = inherit(top.spec, own.Spec)
-		l.spec.Inherits = cmp.Or(own.Inherits, top.spec.Inherits, DefaultWorkload)
-		l.origins = maps.Clone(top.origins)
-		maps.Copy(l.origins, top.machineOrigins(name))
-		w, err := load(ctx, finder, file, ws, &l)
+		m, err := loadMachine(ctx, finder, top, file, name, ws)
 		if err != nil {
 			return nil, err
 		}
-		own.GuestOnly = union(top.project.GuestOnly, own.GuestOnly)
-		if _, said := l.origins["up"]; !said && own.Up == nil {
-			own.Up = top.project.Up
-		}
-		machines = append(machines, Machine{own.Project, name, w})
+		machines = append(machines, m)
 	}
 	return machines, nil
+}
+
+// loadMachine loads one machine of a project file.
+func loadMachine(ctx context.Context, finder Finder, top *level, file, name string, ws Workspace) (Machine, error) {
+	own, l := top.project.Machines[name], *top
+	l.spec = inherit(top.spec, own.Spec)
+	l.spec.Inherits = cmp.Or(own.Inherits, top.spec.Inherits, DefaultWorkload)
+	l.origins = maps.Clone(top.origins)
+	maps.Copy(l.origins, top.machineOrigins(name))
+	w, err := load(ctx, finder, file, ws, &l)
+	if err != nil {
+		return Machine{}, err
+	}
+	if a := arch.Of(w.Spec.VM.Architecture()); !a.Native() && ws.Arch == "" {
+		ws.Arch = a.Name // the file's own template has seen the host's
+		if top, err = finder.parse(top.source, &ws); err != nil {
+			return Machine{}, err
+		}
+		return loadMachine(ctx, finder, top, file, name, ws)
+	}
+	own.GuestOnly = union(top.project.GuestOnly, own.GuestOnly)
+	if _, said := l.origins["up"]; !said && own.Up == nil {
+		own.Up = top.project.Up
+	}
+	return Machine{own.Project, name, w}, nil
 }
 
 // machineOrigins returns the positions of a machine's keys, by their paths relative to the machine.

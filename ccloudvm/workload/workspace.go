@@ -32,6 +32,8 @@ type Workspace struct {
 	Packages       []string // of the workload, those that the image does not hold
 	// the ciao source tree that ccloudvm was called in, or that its program lies in; empty: none
 	Checkout string
+	// of the guest: amd64 or arm64. [Load] takes it as the user's request, which may be empty.
+	Arch string
 }
 
 // Mount is a share as a template sees it: its Path is that in the guest.

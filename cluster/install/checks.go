@@ -78,7 +78,7 @@ const (
 	oldestAPI         = "1.41"
 )
 
-// EngineAnswers refuses a Docker Engine that does not answer, is too old, or uses user namespaces.
+// EngineAnswers refuses a Docker Engine that does not answer, is too old, or cannot isolate.
 func EngineAnswers(ctx context.Context, docker *engine.Client) error {
 	brief, cancel := context.WithTimeout(ctx, scaled(engineTimeout))
 	defer cancel()
@@ -93,7 +93,8 @@ func EngineAnswers(ctx context.Context, docker *engine.Client) error {
 }
 
 // engineIsolation refuses an engine whose containers are in a user namespace. They could neither
-// set their domain name nor write to their volumes.
+// set their domain name nor write to their volumes. It also refuses one that would silently ignore
+// memory limits.
 func engineIsolation(ctx context.Context, docker *engine.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, scaled(engineInfoTimeout))
 	defer cancel()
@@ -106,6 +107,9 @@ func engineIsolation(ctx context.Context, docker *engine.Client) error {
 			cluster.ErrConflict, docker.DaemonHost())
 	case slices.Contains(info.SecurityOptions, "name=userns"):
 		return fmt.Errorf("%w: the Docker Engine uses userns-remap, which ciao does not support: remove it from /etc/docker/daemon.json, and restart Docker",
+			cluster.ErrConflict)
+	case info.CgroupVersion != "" && !info.MemoryLimit:
+		return fmt.Errorf("%w: the kernel's memory cgroup is disabled, so instances cannot be limited: add cgroup_enable=memory to the kernel command line (on a Raspberry Pi, in /boot/firmware/cmdline.txt), and reboot",
 			cluster.ErrConflict)
 	}
 	return nil

@@ -14,11 +14,14 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-func TestEnginesWithUserNamespacesAreRefused(t *testing.T) {
-	for option, refusal := range map[string]string{"name=cgroupns": "", "name=userns": "userns-remap", "name=rootless": "rootless"} {
+func TestEnginesThatCannotIsolateAreRefused(t *testing.T) {
+	for option, refusal := range map[string]string{"name=cgroupns": "", "name=userns": "userns-remap", "name=rootless": "rootless", "no memory": "cgroup_enable=memory"} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Api-Version", "1.45")
-			json.NewEncoder(w).Encode(map[string]any{"SecurityOptions": []string{"name=seccomp,profile=builtin", option}})
+			json.NewEncoder(w).Encode(map[string]any{
+				"CgroupVersion": "2", "MemoryLimit": option != "no memory",
+				"SecurityOptions": []string{"name=seccomp,profile=builtin", option},
+			})
 		}))
 		defer server.Close()
 		docker, err := engine.NewClientWithOpts(engine.WithHost("tcp://"+server.Listener.Addr().String()), engine.WithAPIVersionNegotiation())

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/packages"
 )
 
@@ -18,6 +20,18 @@ func TestPackageBringsWhatItsProgramsNeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range arch.All() {
+		qemu, uefi := a.QEMUPackage, a.UEFIPackage
+		line := fmt.Sprintf("vms.%s = DEB_QEMU=%s DEB_UEFI=%s RPM_QEMU=%s RPM_UEFI=%s\n", a.Name, qemu.Apt, uefi.Apt, qemu.DNF, uefi.DNF)
+		if !strings.Contains(string(makefile), line) {
+			t.Errorf("the Makefile lacks %s", line)
+		}
+	}
+	text = []byte(strings.NewReplacer("${DEB_QEMU}", arch.Host().QEMUPackage.Apt, "${DEB_UEFI}", arch.Host().UEFIPackage.Apt).Replace(string(text)))
 	var definition struct {
 		Contents  []struct{ Dst string }
 		Overrides struct {

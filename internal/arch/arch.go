@@ -39,6 +39,8 @@ type Arch struct {
 
 	UEFI        []Firmware // where distributions install it
 	UEFIPackage Package
+	// MinMemoryMiB is what the firmware needs to load a kernel. With less, it waits in its shell.
+	MinMemoryMiB int64
 
 	// Debian's packages and files.
 	Kernel, CloudKernel string
@@ -110,7 +112,8 @@ func arm64() Arch {
 			{"/usr/share/edk2/aarch64/QEMU_EFI-pflash.raw", "/usr/share/edk2/aarch64/vars-template-pflash.raw"},
 			{"/usr/share/edk2/aarch64/QEMU_CODE.fd", "/usr/share/edk2/aarch64/QEMU_VARS.fd"},
 		},
-		UEFIPackage: Package{"qemu-efi-aarch64", "edk2-aarch64", "edk2-aarch64"},
+		UEFIPackage:  Package{"qemu-efi-aarch64", "edk2-aarch64", "edk2-aarch64"},
+		MinMemoryMiB: 256,
 
 		Kernel: "linux-image-arm64", CloudKernel: "linux-image-cloud-arm64",
 		Loader:    "/lib/ld-linux-aarch64.so.1",

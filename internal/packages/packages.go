@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Purpose is what something is needed for; several may be added.
@@ -74,7 +76,7 @@ func choices(names string) (list []choice) {
 // all is the table. The oldest versions are that of QEMU which knows `-action panic=exit-failure`,
 // and those of others with which the tests run. "docker-ce+docker-ce-cli" is the package docker-ce
 // where docker-ce-cli is installed.
-func all() []Need {
+func all(guests arch.Arch) []Need {
 	return []Need{
 		Need{Name: "dockerd", Why: "runs the containers", For: Cluster | Node, has: engine}.
 			names("docker-ce+docker-ce-cli docker.io", "docker-ce+docker-ce-cli moby-engine", "docker"),
@@ -99,11 +101,9 @@ func all() []Need {
 		Need{Name: "apparmor_parser", Why: "loads the profile without which the Docker Engine starts nothing on this kernel", For: Cluster | Node, has: apparmor}.
 			names("apparmor", "-", "apparmor"),
 
-		Need{Name: "qemu-system-x86_64", Why: "runs the virtual machines", For: Machines, least: "7.1"}.
-			names("qemu-system-x86", "qemu-system-x86-core", "qemu-system-x86"),
+		qemu(guests),
 		Need{Name: "qemu-img", Why: "makes their disks", For: Machines | Ceph}.names("qemu-utils", "qemu-img", "qemu-img"),
-		Need{Name: "UEFI firmware", Why: "is the UEFI firmware of virtual machines", For: Machines, Optional: true, has: files("/usr/share/OVMF/*", "/usr/share/edk2/*")}.
-			names("ovmf", "edk2-ovmf", "edk2-ovmf"),
+		uefi(guests),
 		Need{Name: "mmdebstrap", Why: "builds images where none can be downloaded", For: Machines, Optional: true}.names("mmdebstrap", "mmdebstrap", "-"),
 		Need{Name: "Debian's archive keyring", Why: "verifies the packages that images are built from", For: Machines, Optional: true, has: files("/usr/share/keyrings/debian-archive-keyring.*")}.
 			names("debian-archive-keyring", "debian-keyring debian-archive-keyring", "debian-archive-keyring"),
@@ -150,7 +150,7 @@ func all() []Need {
 
 // For lists what the purposes need.
 func For(purpose Purpose) []Need {
-	return slices.DeleteFunc(all(), func(n Need) bool { return n.For&purpose == 0 })
+	return slices.DeleteFunc(all(arch.Host()), func(n Need) bool { return n.For&purpose == 0 })
 }
 
 // Missing lists what the purposes need and the machine lacks.

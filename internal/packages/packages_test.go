@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 func manage(t *testing.T, program string) manager {
@@ -24,11 +26,11 @@ func manage(t *testing.T, program string) manager {
 func needed(t *testing.T, names ...string) (needs []Need) {
 	t.Helper()
 	for _, name := range names {
-		i := slices.IndexFunc(all(), func(n Need) bool { return n.Name == name })
+		i := slices.IndexFunc(all(arch.Host()), func(n Need) bool { return n.Name == name })
 		if i < 0 {
 			t.Fatalf("nothing needs %s", name)
 		}
-		needs = append(needs, all()[i])
+		needs = append(needs, all(arch.Host())[i])
 	}
 	return needs
 }
@@ -101,7 +103,7 @@ func TestStatic(t *testing.T) {
 
 // TestEveryNeedIsExplained checks that each has a name, a reason, a purpose and a Debian package.
 func TestEveryNeedIsExplained(t *testing.T) {
-	for _, n := range all() {
+	for _, n := range all(arch.Host()) {
 		if n.Name == "" || n.Why == "" || n.For == 0 || len(n.Debian()) == 0 {
 			t.Errorf("%+v lacks something", n.Name)
 		}

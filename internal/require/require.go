@@ -21,6 +21,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 // Variable is the environment variable that turns skips into failures.
@@ -54,10 +56,16 @@ func Docker(t testing.TB) {
 	}
 }
 
-// QEMU needs qemu-system-x86_64 and qemu-img.
+// QEMU needs this machine's QEMU and qemu-img.
 func QEMU(t testing.TB) {
 	t.Helper()
-	programs(t, "qemu", "run `make deps`", "qemu-system-x86_64", "qemu-img")
+	programs(t, "qemu", "run `make deps`", arch.Host().QEMU, "qemu-img")
+}
+
+// Emulator needs the QEMU for guests of an architecture.
+func Emulator(t testing.TB, name string) {
+	t.Helper()
+	programs(t, "qemu", "`make test-all` installs it", arch.Of(name).QEMU)
 }
 
 // Ceph needs the programs of which a Ceph cluster consists, those that use it, QEMU's driver for

@@ -35,7 +35,7 @@ func buildPackage(t *testing.T, commit, version, file string) {
 	require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))
 	build := exec.CommandContext(t.Context(), "bash", "-ec", `set -o pipefail
 		git archive "$1" | tar -x -C "$4"
-		make -C "$4" packages VERSION="$2" PACKAGE_VERSION="$2"
+		make -C "$4" -o packages-arm64 packages VERSION="$2" PACKAGE_VERSION="$2"
 		mv "$4"/bin/ciao_*.deb "$3.$$" && mv "$3.$$" "$3"`, "bash", commit, version, file, t.TempDir())
 	build.Dir = "../.."
 	if said, err := build.CombinedOutput(); err != nil {

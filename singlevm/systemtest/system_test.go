@@ -81,8 +81,7 @@ func sharing(directory, suite string) func(*qemu.Machine) {
 			d.VCPUs = 1
 		}
 		if !virtualises(d.Accelerator, suite) {
-			// xlevel keeps the processor's name, by which singlevm sees that it is emulated.
-			d.Accelerator.CPU = "max,la57=off,erms=off,fsrm=off,smap=off,pku=off,mpx=off,svm=off,xlevel=0x80000008"
+			d.Accelerator = d.Accelerator.WithoutNesting()
 		}
 	}
 }

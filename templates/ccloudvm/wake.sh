@@ -37,7 +37,7 @@ network() {
 firmware() {
   echo "$instance" > /run/instance-id
   mount --bind /run/instance-id /proc/sys/kernel/random/boot_id
-  mount --bind /run/instance-id /sys/class/dmi/id/product_uuid
+  [ ! -e /sys/class/dmi/id/product_uuid ] || mount --bind /run/instance-id /sys/class/dmi/id/product_uuid
 }
 {
   network

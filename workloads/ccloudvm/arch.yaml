@@ -7,4 +7,4 @@ base_image_url: https://geo.mirror.pkgbuild.com/images/latest/Arch-Linux-x86_64-
 base_image_digest: https://geo.mirror.pkgbuild.com/images/latest/Arch-Linux-x86_64-cloudimg.qcow2.SHA256
 base_image_name: Arch Linux
 workload: Arch Linux
-vm: {mem_mib: 2048}
+vm: {mem_mib: 2048, arch: amd64} # Arch Linux has no other

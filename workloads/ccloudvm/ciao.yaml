@@ -28,8 +28,13 @@ packages:
 - make
 - mmdebstrap
 - nftables
+${{- if eq .Arch "arm64"}}
+- qemu-efi-aarch64
+- qemu-system-arm
+${{- else}}
 - ovmf
 - qemu-system-x86
+${{- end}}
 - qemu-utils
 - restic
 - rsync

@@ -3,7 +3,7 @@
 # The image and its checksum come from the distribution's site. ciao's tests do not boot it.
 version: 1
 inherits: _guest
-base_image_url: https://cloud-images.ubuntu.com/releases/noble/release/ubuntu-24.04-server-cloudimg-amd64.img
+base_image_url: https://cloud-images.ubuntu.com/releases/noble/release/ubuntu-24.04-server-cloudimg-${{.Arch}}.img
 base_image_digest: https://cloud-images.ubuntu.com/releases/noble/release/SHA256SUMS
 base_image_name: Ubuntu 24.04
 workload: Ubuntu 24.04

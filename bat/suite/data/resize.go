@@ -7,12 +7,12 @@ import (
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/arch"
 )
 
 const (
 	grownVolumeMiB = 2 * volumeMiB
 	grownDiskMiB   = 1536 // the image tiny has 1024
-	grownMemoryMiB = 192
 )
 
 var resizeTest = perKind("Resize", resize, "Memory and %s grow, and keep their data.",
@@ -20,6 +20,7 @@ var resizeTest = perKind("Resize", resize, "Memory and %s grow, and keep their d
 	"The instance sees the new sizes, and only a VM's memory needs a restart. The quota counts them. Shrinking is refused.")
 
 func resize(ctx context.Context, t *bat.T) {
+	grownMemoryMiB := 192 + arch.Host().MinMemoryMiB
 	db := newStore(ctx, t, "kept")
 	before := db.tenant.Usage(ctx)[api.QuotaDiskMiB]
 	db.ciao(ctx, "update", "volume", "notes", "--size", mebibytes(grownVolumeMiB))
@@ -39,7 +40,7 @@ func resize(ctx context.Context, t *bat.T) {
 	}
 	db.run(ctx, "dd if=/dev/zero of=/dev/null bs=100M count=1") // its buffer exceeds the earlier memory
 	db.has(ctx, "kept", "after growing")
-	if used := db.tenant.Usage(ctx)[api.QuotaMemoryMiB]; used != grownMemoryMiB {
+	if used := db.tenant.Usage(ctx)[api.QuotaMemoryMiB]; used != float64(grownMemoryMiB) {
 		t.Errorf("the usage of memory is %g MiB, expected %d", used, grownMemoryMiB)
 	}
 }

@@ -17,9 +17,6 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// minARMMemoryMiB is what the firmware needs to load a kernel. With less, it waits in its shell.
-const minARMMemoryMiB = 256
-
 // Create implements driver.Driver. It makes the machine's disk and seed.
 func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	if progress == nil {
@@ -35,8 +32,8 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	if instance.Spec.Privileged {
 		return fmt.Errorf("%w: a virtual machine cannot be privileged", cluster.ErrPermission)
 	}
-	if !d.arch.PC && instance.Spec.Requirements.MemoryMiB < minARMMemoryMiB {
-		return fmt.Errorf("%w: on %s it boots by UEFI, which needs more memory; set requirements.memory_mib to at least %d", cluster.ErrInvalid, d.arch.Name, minARMMemoryMiB)
+	if instance.Spec.Requirements.MemoryMiB < d.arch.MinMemoryMiB {
+		return fmt.Errorf("%w: on %s it boots by UEFI, which needs more memory; set requirements.memory_mib to at least %d", cluster.ErrInvalid, d.arch.Name, d.arch.MinMemoryMiB)
 	}
 	c := d.carrier(instance.ID)
 	before, err := c.describe()

@@ -15,11 +15,11 @@ description: |
   and ciao-bat runs the acceptance tests.
 
 contents:
-  - {src: bin/ciao, dst: /usr/bin/ciao}
-  - {src: bin/singlevm, dst: /usr/bin/singlevm}
-  - {src: bin/ccloudvm, dst: /usr/bin/ccloudvm}
+  - {src: '${BIN}/ciao', dst: /usr/bin/ciao, expand: true}
+  - {src: '${BIN}/singlevm', dst: /usr/bin/singlevm, expand: true}
+  - {src: '${BIN}/ccloudvm', dst: /usr/bin/ccloudvm, expand: true}
   # Fedora's bat and Debian's bacula-console-qt own the name bat.
-  - {src: bin/bat, dst: /usr/bin/ciao-bat}
+  - {src: '${BIN}/bat', dst: /usr/bin/ciao-bat, expand: true}
   - {src: bin/completions/bash/*, dst: /usr/share/bash-completion/completions/}
   - {src: bin/completions/zsh/*, dst: /usr/share/zsh/vendor-completions/, packager: deb}
   - {src: bin/completions/zsh/*, dst: /usr/share/zsh/site-functions/, packager: rpm}
@@ -33,13 +33,13 @@ scripts:
 overrides:
   deb:
     depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce, restic, ca-certificates]
-    recommends: [qemu-system-x86, qemu-utils, ovmf, apparmor, busybox-static, iproute2, iputils-ping,
+    recommends: ['${DEB_QEMU}', qemu-utils, '${DEB_UEFI}', apparmor, busybox-static, iproute2, iputils-ping,
       openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap, xz-utils, wireguard-go]
     # For volumes in Ceph, with qemu-utils and e2fsprogs. qemu-storage-daemon is in qemu-utils or
     # qemu-system-common, depending on the release.
     suggests: [ceph-common, qemu-block-extra, qemu-system-common]
   rpm:
     depends: [/bin/sh, (moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
-    recommends: [qemu-system-x86-core, qemu-img, edk2-ovmf, busybox, iproute, iputils,
+    recommends: ['${RPM_QEMU}', qemu-img, '${RPM_UEFI}', busybox, iproute, iputils,
       openssh-clients, mmdebstrap, debian-keyring, e2fsprogs, shadow-utils, xz, restic, ca-certificates]
     suggests: [ceph-common, qemu-block-rbd]

@@ -1,6 +1,7 @@
 {{- /*
 Leaves what QEMU boots in the new root $1, as ccloudvm.kernel and ccloudvm.initrd. Both are made
-for an emulated processor, on which Debian's own take ten seconds more.
+for an emulated processor, on which Debian's own take ten seconds more. Only a PC has SMBIOS
+without UEFI, so others need qemu_fw_cfg for systemd's credentials.
 */ -}}
 set -eu
 cd "$1"
@@ -23,7 +24,7 @@ cp usr/lib/klibc-*.so first/usr/lib/
 for program in sh insmod mount run-init; do cp "usr/lib/klibc/bin/$program" first/bin/; done
 number=10
 for module in $(chroot . modprobe --set-version "$(ls lib/modules)" --show-depends --quiet --all \
-    virtio_pci virtio_blk virtio_scsi sr_mod virtio_net virtio_console ext4 |
+    virtio_pci virtio_blk virtio_scsi sr_mod virtio_net virtio_console ext4{{if not .Arch.PC}} qemu_fw_cfg{{end}} |
     awk '$1 == "insmod" && !seen[$2]++ {print $2}'); do
   number=$((number + 1))
   chroot . xz -dcf "$module" > "first/modules/$number.ko"
