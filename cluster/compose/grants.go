@@ -83,7 +83,7 @@ func (s *service) useGrants() {
 		}
 		for _, g := range picked[n] {
 			need.use(g)
-			t.note(need.key, need.subject, fmt.Sprintf("uses the grant %s (%s on %s)", g.Name, g.Source(), strings.Join(g.Nodes, ", ")))
+			t.note(need.key, need.subject, fmt.Sprintf("from the grant %s (%s on %s)", g.Name, g.Source(), strings.Join(g.Nodes, ", ")))
 		}
 	}
 }

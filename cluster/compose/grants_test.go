@@ -49,7 +49,7 @@ func TestGrantsAreMatched(t *testing.T) {
 		"amd amd.com/gpu=all red", "tpu example.org/tpu=a big")
 	const both, second, create = "[] [{gpu0   false} {gpu1   false}]", "[] [{gpu1   false}]", "refused…`ciao create grant "
 	for _, c := range [][2]string{
-		{"volumes: ['/tank/media/:/m/:ro,z,rslave']", "[{media  /m true}] []…/tank/media: uses the grant media (/tank/media on nas)"},
+		{"volumes: ['/tank/media/:/m/:ro,z,rslave']", "[{media  /m true}] []…/tank/media: from the grant media (/tank/media on nas)"},
 		{"volumes: [{type: bind, source: /tank//media/in/a b, target: /m/, bind: {create_host_path: false}}]", "[{inbox a b /m false}]"},
 		{"volumes: [{type: volume, source: bound, target: /m, volume: {subpath: tv}}]", "[{media tv /m true}]"},
 		{"volumes: ['/tank/media/in:/m'], deploy: {update_config: {order: start-first}}", "[{inbox…stops before"},
@@ -93,7 +93,7 @@ func TestGrantsAreMatched(t *testing.T) {
 
 func TestNoCommandForWhatCannotBeGranted(t *testing.T) {
 	for _, keys := range []string{
-		"devices: [/dev/mem]", "devices: [/dev/sda1]", "devices: [ttyUSB0]", "devices: ['/dev/a:/dev/b:x']", "devices: ['a.org/b=c:/dev/d']",
+		"runtime: NVIDIA", "devices: [/dev/mem]", "devices: [/dev/sda1]", "devices: [ttyUSB0]", "devices: ['/dev/a:/dev/b:x']", "devices: ['a.org/b=c:/dev/d']",
 		"volumes: ['/dev:/dev']", "volumes: ['/etc/ciao-absent:/a:ro']", "volumes: ['/tank/docker.sock:/a']", "volumes: ['/tank/a.yml:/a.yml:ro']",
 		"gpus: [{device_ids: ['a b']}]", "gpus: [{count: -2}]", reserve("capabilities: [tpu]"),
 	} {

@@ -157,8 +157,11 @@ func (s *service) security() {
 			s.t.refuse(k, "%.60q needs a profile on the host; remove it, or use a VM", option)
 		}
 	}
-	for name, value := range map[string]string{"ipc": s.Ipc, "cgroup": s.Cgroup, "runtime": s.Runtime, "isolation": s.Isolation} {
-		if !slices.Contains([]string{"", "private", "shareable", "runc", "default"}, value) && (name != "runtime" || value != "nvidia") {
+	if !slices.Contains([]string{"", "default", "runc", "nvidia"}, s.Runtime) {
+		s.refuse("runtime", "%.60q is not available; use runc, or nvidia for a GPU, or run this service in a VM", s.Runtime)
+	}
+	for name, value := range map[string]string{"ipc": s.Ipc, "cgroup": s.Cgroup, "isolation": s.Isolation} {
+		if !slices.Contains([]string{"", "private", "shareable", "runc", "default"}, value) {
 			s.refuse(name, "%.60q %s", value, needsHost)
 		}
 	}
