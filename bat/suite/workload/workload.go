@@ -105,5 +105,7 @@ func Suite() bat.Suite {
 			Expected:    "It is accepted only with the permission. If the node's engine cannot run it, the engine's error is the reason.",
 			Run:         privileged,
 		},
+		grantedDevice,
+		grantedDirectory,
 	}}
 }
