@@ -24,10 +24,7 @@ func grantsFor(ctx context.Context, c *client.Client, project *compose.Project, 
 	} else if err != nil {
 		return found, err
 	}
-	if found.Tenant = c.ActsFor(); cluster.ValidID(found.Tenant) {
-		tenant, _ := c.Tenant(ctx, found.Tenant) // commands also accept its id
-		found.Tenant = cmp.Or(tenant.Name, found.Tenant)
-	}
+	found.Tenant = tenantName(ctx, c)
 	sorting.Sort(grants, func(a, b api.Grant) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Name, b.Name)) })
 	hostnames := map[string]string{}
 	for _, g := range grants {
@@ -59,6 +56,17 @@ func grantsFor(ctx context.Context, c *client.Client, project *compose.Project, 
 		}
 	}
 	return found, err
+}
+
+// tenantName names the client's tenant in advice, which is useful even if that fails.
+func tenantName(ctx context.Context, c *client.Client) string {
+	known, _ := c.Tenants(ctx)
+	for _, tenant := range known {
+		if tenant.ID == c.ActsFor() || len(known) == 1 {
+			return tenant.Name
+		}
+	}
+	return c.ActsFor()
 }
 
 // recordReplaced marks the volumes whose place grants have taken, and unmarks those that are
