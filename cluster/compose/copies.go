@@ -25,8 +25,8 @@ type Copy struct {
 }
 
 // Retranslate translates the project's files again, and now takes the tenant's grants and copies of
-// paths into account. It discards all edits of the project. A mount that would miss another project's
-// data is refused, or with force gets a note.
+// paths into account. It discards all edits of the project. A mount that would miss another
+// project's data is refused, or with force gets a note.
 func (p *Project) Retranslate(copies []Copy, grants Grants, force bool) error {
 	return p.retranslate(existing{copies: copies, grants: grants, force: force, settled: true})
 }

@@ -49,8 +49,8 @@ func first(matches func(Grant) bool) func([]Grant) []Grant {
 	}
 }
 
-// subpathIn returns a clean path of a node relative to a directory, and whether it is that directory
-// or inside it.
+// subpathIn returns a clean path of a node relative to a directory, and whether it is that
+// directory or inside it.
 func subpathIn(directory, name string) (string, bool) {
 	rest, inside := strings.CutPrefix(name+"/", directory+"/")
 	return strings.TrimSuffix(rest, "/"), inside && directory != ""
@@ -88,9 +88,9 @@ func (s *service) useGrants() {
 	}
 }
 
-// bestNode returns the node that meets most of the service's needs, or "" if none meets any, and the
-// grants for each need. Among equals it prefers the node that the service is on, so that a new grant
-// moves nothing.
+// bestNode returns the node that meets most of the service's needs, or "" if none meets any, and
+// the grants for each need. Among equals it prefers the node that the service is on, so that a new
+// grant moves nothing.
 func (s *service) bestNode() (best string, picked [][]Grant) {
 	grants, byNode := s.t.grants, map[string][]Grant{}
 	var nodes []string

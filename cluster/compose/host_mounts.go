@@ -24,8 +24,8 @@ func (r *reader) spell(at place, source string) {
 	}
 }
 
-// nodePath returns the path on a node that the source of a bind mount may mean, or "". compose-go has
-// made all sources absolute, but only those that were written so can mean one.
+// nodePath returns the path on a node that the source of a bind mount may mean, or "". compose-go
+// has made all sources absolute, but only those that were written so can mean one.
 func (t *translator) nodePath(k key, source string) string {
 	if source = path.Clean(source); t.absolutes[source] && !t.relatives[t.locate(k)] {
 		return source
@@ -119,8 +119,8 @@ func (s *service) orGrant(m *mount) string {
 	return "; if it is on a node, " + s.t.askFor("", m.resource(writable))
 }
 
-// acceptUngranted reports a mount that may be meant to show a node's files, and would not. It returns
-// false if it has refused the mount.
+// acceptUngranted reports a mount that may be meant to show a node's files, and would not. It
+// returns false if it has refused the mount.
 func (s *service) acceptUngranted(m *mount) bool {
 	t := s.t
 	volume, exists := t.ownCopy(m.store.path)
