@@ -231,3 +231,16 @@ func TestRestoresKeepTheArchitecture(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackRefusesADiskOfAnotherArchitecture(t *testing.T) {
+	b := machineBackup()
+	namesake := *b.Subject.Instance
+	namesake.Kind, namesake.Image = cluster.KindVM, &cluster.ImageContent{Architecture: cluster.ARM64, DiskBytes: 1 << 30}
+	_, err := open(t).Update(t.Context(), func(tx store.Tx) error {
+		_, err := subject.Rollback(tx, subject.Target{Instance: &namesake}, subject.FromBackup(b), subject.RollbackOptions{})
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "is for amd64, and instance db is arm64") {
+		t.Errorf("the error is %v", err)
+	}
+}
