@@ -173,10 +173,13 @@ func (t *target) accept(ctx context.Context) error {
 		if t.migrator() == nil {
 			return fmt.Errorf("%w: %s cannot receive VMs; choose another node", cluster.ErrNoCapacity, t.host.Name())
 		}
-		if one.Blueprint != nil || one.Running {
-			if err := t.migrator().CheckBlueprint(ctx, one.Blueprint); err != nil {
-				return err
-			}
+		if one.Blueprint != nil {
+			err = t.migrator().CheckBlueprint(ctx, one.Blueprint)
+		} else if one.Running { // it must not be stopped for a node that cannot boot it
+			err = cluster.Wrap(t.migrator().CheckBlueprint(ctx, nil), "the VM could not start on %s", t.host.Name())
+		}
+		if err != nil {
+			return err
 		}
 	}
 	if err := t.reserveRoom(ctx, t.attempt, t.manifest.bytes()); err != nil {
