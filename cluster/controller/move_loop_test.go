@@ -301,9 +301,9 @@ func TestMoveDrainsABackendUnlessItIsLive(t *testing.T) {
 
 func TestMoveTriesAnotherChosenTarget(t *testing.T) {
 	inHaul(t, 0, func(h haul) {
-		refusals := 1
+		refusals, at := 1, task.MoveCopy
 		h.onStep(func(_ string, step task.Move) error {
-			if step.Step != task.MoveBegin || refusals == 0 {
+			if step.Step != at || refusals == 0 {
 				return nil
 			}
 			refusals--
@@ -314,7 +314,7 @@ func TestMoveTriesAnotherChosenTarget(t *testing.T) {
 			t.Errorf("the move is %+v", m)
 		}
 		h.settle()
-		h.fake.with(func() { refusals = 2 })
+		h.fake.with(func() { refusals, at = 2, task.MoveBegin })
 		if m := h.reach(h.begin("vm"), cluster.MoveFailed); m.Cause != cluster.CauseNotLive || m.Attempts != 2 {
 			t.Errorf("the move that no node takes live is %+v", m)
 		}

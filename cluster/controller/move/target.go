@@ -323,8 +323,8 @@ func share[T ~int64](taken, limit T) float64 {
 }
 
 // refuses reports whether the target has rejected a move that another node may accept. It checks
-// images while the copy runs, and everything else before.
+// images and the new QEMU of a VM while the copy runs, and everything else before.
 func refuses(phase cluster.MovePhase, err error) bool {
 	cause := cluster.CauseOf(err)
-	return cause == cluster.CauseNoNode || phase == cluster.MovePending && (cause == cluster.CauseNotLive || errors.Is(err, cluster.ErrNoCapacity))
+	return cause == cluster.CauseNoNode || cause == cluster.CauseNotLive || phase == cluster.MovePending && errors.Is(err, cluster.ErrNoCapacity)
 }

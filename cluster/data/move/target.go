@@ -175,7 +175,7 @@ func (t *target) accept(ctx context.Context) error {
 		}
 		if one.Blueprint != nil {
 			err = t.migrator().CheckBlueprint(ctx, one.Blueprint)
-		} else if one.Running { // it must not be stopped for a node that cannot boot it
+		} else {
 			err = cluster.Wrap(t.migrator().CheckBlueprint(ctx, nil), "the VM could not start on %s", t.host.Name())
 		}
 		if err != nil {

@@ -132,7 +132,7 @@ func (d *Driver) canBoot(o offer) error {
 	case o.badModel != nil:
 		return fmt.Errorf("%w: %w", cluster.ErrNoCapacity, o.badModel)
 	case len(o.missing) > 0:
-		return fmt.Errorf("%w: the node cannot provide the CPU model %s, because %s lacks %s there; set launcher.cpu_model in the cluster file to an older model",
+		return fmt.Errorf("%w: the node cannot provide the CPU model %s, because %s lacks %s there; set launcher.cpu_model in the cluster file to a model or version without these features",
 			cluster.ErrNoCapacity, d.config.CPUModel, strings.ToUpper(string(o.Accelerator)), firstFew(o.missing))
 	}
 	return nil

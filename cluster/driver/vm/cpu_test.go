@@ -168,7 +168,7 @@ func TestUnusableCPUModel(t *testing.T) {
 		"x86-64-v4":   "TCG lacks avx512bw",
 	} {
 		node := b.withModel(t, model)
-		for _, err := range []error{node.Start(t.Context(), other.ID), node.CheckBlueprint(t.Context(), nil)} {
+		for _, err := range []error{node.Create(t.Context(), b.instance(), nil), node.Start(t.Context(), other.ID), node.CheckBlueprint(t.Context(), nil)} {
 			if !errors.Is(err, cluster.ErrNoCapacity) || !strings.Contains(err.Error(), words) {
 				t.Errorf("%s: %v, want %q", model, err, words)
 			}

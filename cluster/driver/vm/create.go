@@ -46,6 +46,9 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	case before.Generation > instance.Generation:
 		return fmt.Errorf("%w: the node already has generation %d of the instance, and this is %d", cluster.ErrConflict, before.Generation, instance.Generation)
 	}
+	if err := d.checkBoot(ctx); err != nil { // once its start has begun, a job cannot go elsewhere
+		return err
+	}
 	if err := os.MkdirAll(c.Directory, 0o700); err != nil {
 		return err
 	}
