@@ -46,6 +46,7 @@ services:
   recorder:
     <<: *shell
     volumes: [{type: bind, source: /tmp/media/recordings, target: /recordings}]
+    develop: {watch: [{path: src, action: sync, target: /app}]}
   radio:
     <<: *shell
     devices: ["/dev/serial/by-id/usb-Example_Stick-if00:/dev/ttyACM0"]
@@ -138,6 +139,8 @@ func TestMachineGrants(t *testing.T) {
 		h.passed(what)
 	}
 	h.excludesOtherTenant()
+	h.deletesThroughLink()
+	survived("watch")
 
 	h.write(strings.Replace(homeProject, "9999", "9998", 1))
 	h.compose("up")
@@ -178,6 +181,29 @@ func TestMachineGrants(t *testing.T) {
 	h.prints("recorder", "cat /recordings/monday", "news")
 	h.cleanup()
 	survived("cleanup with a running container")
+}
+
+// deletesThroughLink makes watch delete files, one of which a link places in the granted directory.
+func (h hardware) deletesThroughLink() {
+	h.prints("recorder", "mkdir /app; touch /app/own; ln -s /recordings /app/link", "")
+	h.shell("cd " + h.directory + "; mkdir -p src/link src/absent; touch src/own src/link/monday src/absent/file")
+	log, err := os.Create("/tmp/watch.log")
+	require.NoError(h, err)
+	defer log.Close()
+	watch := h.command(h.arguments("watch", "--no-up", "recorder")...)
+	watch.Stdout, watch.Stderr = log, log
+	require.NoError(h, watch.Start())
+	defer watch.Wait()
+	defer watch.Process.Kill()
+	awaits := func(text string) {
+		h.shell("timeout 60 sh -c 'until grep -q " + text + " /tmp/watch.log; do sleep 0.1; done' || ! cat /tmp/watch.log >&2")
+	}
+	awaits("watching")
+	h.shell("cd " + h.directory + "/src; rm own absent/file")
+	awaits("deleted")
+	h.shell("rm " + h.directory + "/src/link/monday")
+	awaits("granted.directory")
+	h.prints("recorder", "ls /app", "link")
 }
 
 // excludesOtherTenant gives green the same file, and a backup of blue's instance.

@@ -68,9 +68,6 @@ func Start(ctx context.Context, p *project.Project, files *compose.Project, opti
 	}
 	var rules []*rule
 	for _, w := range own.Watches {
-		for _, m := range p.Workloads[w.Name].HostMounts { // the service may be older than the files
-			w.Granted, w.Mounts[m.Target] = append(slices.Clip(w.Granted), m.Target), ""
-		}
 		r, err := newRule(w)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %s: develop.watch of %s: %w", cluster.ErrInvalid, w.Place, w.Service, err)

@@ -229,6 +229,7 @@ func (r *rule) batches(names []string) iter.Seq[[]string] {
 // runOn runs a command on files of the container, without a shell. Unless strict is set, it ignores
 // the files on which the command fails.
 func (t transfer) runOn(ctx context.Context, names []string, strict bool, command ...string) (failure error) {
+	names, failure = t.outsideGrants(ctx, names)
 	for batch := range t.batches(names) {
 		words := slices.Clone(command)
 		for _, name := range batch {
