@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -32,6 +33,7 @@ type Grants struct {
 type need struct {
 	key     key
 	subject string
+	writes  bool // to a directory
 	// pick chooses among the grants of one node, and returns nil if they do not suffice.
 	pick func([]Grant) []Grant
 	use  func(Grant)
@@ -76,7 +78,9 @@ func (s *service) useGrants() {
 	case !t.settled:
 		return
 	}
-	node, picked := s.bestNode()
+	choices := s.choices()
+	node, picked := choices[0].node, choices[0].picked
+	s.refuseAmbiguous(choices)
 	for n, need := range s.needs {
 		if picked[n] == nil {
 			s.refuseNeed(need, node)
@@ -88,38 +92,61 @@ func (s *service) useGrants() {
 	}
 }
 
-// bestNode returns the node that meets most of the service's needs, or "" if none meets any, and
-// the grants for each need. Among equals it prefers the node that the service is on, so that a new
-// grant moves nothing.
-func (s *service) bestNode() (best string, picked [][]Grant) {
-	grants, byNode := s.t.grants, map[string][]Grant{}
+// choice is how the grants of one node meet a service's needs.
+type choice struct {
+	node   string
+	picked [][]Grant // by need
+	met    int       // needs
+	length int       // of the granted directories
+}
+
+// choices ranks the nodes by how many of the service's needs they meet. Among equals it prefers the
+// node that the service is on, so that a new grant moves nothing. The last choice meets none.
+func (s *service) choices() (all []choice) {
+	grants, host, byNode := s.t.grants, s.spec.Requirements.Hostname, map[string][]Grant{}
 	var nodes []string
 	for _, g := range grants.All {
 		for _, node := range g.Nodes {
-			if byNode[node] = append(byNode[node], g); len(byNode[node]) == 1 {
+			if byNode[node] = append(byNode[node], g); len(byNode[node]) == 1 && (host == "" || cluster.IsHost(host, node)) {
 				nodes = append(nodes, node)
 			}
 		}
 	}
-	nodes = slices.Concat(grants.Homes[s.entry.Name], grants.Homes[""], nodes)
-	if best = s.spec.Requirements.Hostname; best != "" {
-		nodes = []string{best}
-	}
-	picked, most := make([][]Grant, len(s.needs)), 0
 	for _, node := range nodes {
-		here, met := make([][]Grant, len(s.needs)), 0
+		c := choice{node: node, picked: make([][]Grant, len(s.needs))}
 		for n, need := range s.needs {
-			here[n] = need.pick(byNode[node])
-			met += min(len(here[n]), 1)
+			if c.picked[n] = need.pick(byNode[node]); c.picked[n] != nil {
+				c.met, c.length = c.met+1, c.length+len(c.picked[n][0].Directory)
+			}
 		}
-		if met > most {
-			best, picked, most = node, here, met
-		}
-		if most == len(s.needs) {
-			break
+		if c.met > 0 {
+			all = append(all, c)
 		}
 	}
-	return best, picked
+	sorting.SortStable(all, func(a, b choice) int {
+		among := func(homes []string) int {
+			return min(slices.Index(homes, b.node), 0) - min(slices.Index(homes, a.node), 0)
+		}
+		return cmp.Or(b.met-a.met, among(grants.Homes[s.entry.Name]), b.length-a.length, among(grants.Homes[""]))
+	})
+	return append(all, choice{node: host, picked: make([][]Grant, len(s.needs))})
+}
+
+// refuseAmbiguous refuses to guess which node's directory has the data that a service writes.
+func (s *service) refuseAmbiguous(choices []choice) {
+	best := choices[0]
+	if slices.Contains(s.t.grants.Homes[s.entry.Name], best.node) {
+		return
+	}
+	for _, other := range choices[1:] {
+		for n, need := range s.needs {
+			if other.met == len(s.needs) && need.writes && !slices.Contains(best.picked[n][0].Nodes, other.node) {
+				s.t.refuse(need.key, "%s is in the grant %s on %s and in the grant %s on %s, which may have different files; "+
+					"choose one with `x-ciao: {requirements: {hostname: NODE}}`", need.subject, best.picked[n][0].Name, best.node, other.picked[n][0].Name, other.node)
+				return
+			}
+		}
+	}
 }
 
 // refuseNeed explains why the service's best node does not meet a need.

@@ -62,7 +62,7 @@ func TestGrantsAreMatched(t *testing.T) {
 		{"volumes: ['/run/udev:/run/udev:ro', '/dev/shm:/transcode']", "[] []…not mounted…a tmpfs"},
 
 		{"devices: [/dev/dri/renderD128], volumes: ['/tank/media:/m:ro']", "[{media  /m true}] [{video renderD128  false}]"},
-		{"devices: ['/dev/dri/:/dev/dri/:rwm'], x-ciao: {requirements: {hostname: nas}}", "[] [{video   false}]"},
+		{"devices: ['/dev/dri/:/dev/dri/:rwm'], x-ciao: {requirements: {hostname: NAS}}", "[] [{video   false}]"},
 		{"devices: [/dev/bus/usb], volumes: ['/dev/bus/usb:/dev/bus/usb:ro'], device_cgroup_rules: ['c 189:* rmw']", "[] [{usb   false}]"},
 		{"devices: ['/dev/serial/by-id/usb-A:/dev/ttyACM0']", "[] [{stick  /dev/ttyACM0 false}]"},
 		{"devices: ['/dev/bus/usb/1:r', {source: /dev/bus/usb/2, target: /dev/b, permissions: rm}]", "[] [{usb 1  true} {usb 2 /dev/b true}]"},
@@ -127,12 +127,22 @@ func TestGrantsLeaveDeployedServicesAlone(t *testing.T) {
 	copies := []Copy{{Name: "shop-mount-tank-media", Project: "shop", Volume: true, Folder: cluster.VolumeFolder{Path: "/tank/media"}}}
 	p := withKeys(t, "volumes: ['/tank/media:/m:ro']")
 	wantLines(t, outcome(t, p, p.Retranslate(copies, granted(), false)), "[] [] warnings:[] …kept in volume")
-	p = withKeys(t, "volumes: ['/tank/media:/m']")
+	p = withKeys(t, "volumes: ['/tank/media:/m:ro', '/tank/media/tv:/tv']")
 	wantLines(t, outcome(t, p, p.Retranslate(copies, granted("media /tank nas"), false)), "[] [] warnings:[] …stays in its volume")
 
 	p, grants := withKeys(t, "devices: [/dev/dri]"), granted("old /dev/dri nas", "used /dev/dri big")
 	grants.Homes = map[string][]string{"shop-a": {"big"}}
 	wantLines(t, outcome(t, p, p.Retranslate(nil, grants, false)), "[] [{used ")
+}
+
+func TestSeveralGrantsContainAPath(t *testing.T) {
+	p, grants := withKeys(t, "volumes: ['/tank/db:/db']"), granted("all /tank+ nas", "later /tank/db nas", "other /tank/db+ big")
+	wantLines(t, outcome(t, p, p.Retranslate(nil, grants, false)), "refused…other on big…all on nas…hostname")
+	grants.Homes = map[string][]string{"shop-a": {"nas"}}
+	wantLines(t, outcome(t, p, p.Retranslate(nil, grants, false)), "[{all db /db false}]")
+
+	p = withKeys(t, "volumes: ['/tank:/all', '/tank/db:/db']")
+	wantLines(t, outcome(t, p, p.Retranslate(nil, granted("db /tank/db+ nas big"), false)), "[{db …does not share files with the granted /tank/db")
 }
 
 func TestWithoutKnownGrants(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"github.com/ciaocloud/ciao/cluster"
 )
 
@@ -49,18 +51,49 @@ func (t *translator) matchGrants(m *mount) {
 		m.Type = mountUndecided
 	}
 	for _, g := range t.grants.All {
-		switch _, inside := subpathIn(g.Directory, m.onNode); {
-		case !inside:
-		case m.grants == nil || len(g.Directory) > len(m.grants[0].Directory):
-			m.grants = []Grant{g}
-		case g.Directory == m.grants[0].Directory:
-			m.grants = append(m.grants, g)
+		if _, inside := subpathIn(g.Directory, m.onNode); inside {
+			m.Type, m.grants = mountGranted, append(m.grants, g)
 		}
 	}
-	// A read-only grant cannot take the place of a volume that a service writes to.
-	if m.grants != nil && (slices.ContainsFunc(m.grants, m.allowedBy) || !t.writesVolume(m)) {
-		m.Type = mountGranted
+}
+
+// keepWrittenVolumes leaves all mounts of an existing volume with it, if a service writes to it and
+// only read-only grants could take its place.
+func (t *translator) keepWrittenVolumes(all []*mount) {
+	for _, outer := range all {
+		if outer.onNode == "" || !t.writesVolume(outer) {
+			continue
+		}
+		inner := grantedIn(outer, all)
+		if slices.ContainsFunc(inner, func(m *mount) bool { return !slices.ContainsFunc(m.grants, m.allowedBy) }) {
+			for _, m := range inner {
+				m.Type = types.VolumeTypeBind
+			}
+		}
 	}
+}
+
+// grantedIn returns the granted mounts of a mount's path, and of those inside it.
+func grantedIn(outer *mount, all []*mount) (inner []*mount) {
+	for _, m := range all {
+		if m.Type != mountGranted {
+			continue
+		}
+		if _, inside := subpathIn(outer.onNode, m.onNode); inside {
+			inner = append(inner, m)
+		}
+	}
+	return inner
+}
+
+// longest returns the grant of the longest directory that contains and allows the mount, or nil.
+func (m *mount) longest(grants []Grant) (picked []Grant) {
+	for _, g := range grants {
+		if _, inside := subpathIn(g.Directory, m.onNode); inside && m.allowedBy(g) && (picked == nil || len(g.Directory) > len(picked[0].Directory)) {
+			picked = []Grant{g}
+		}
+	}
+	return picked
 }
 
 func (m *mount) allowedBy(g Grant) bool { return g.Writable || m.ReadOnly || m.boundReadOnly }
@@ -88,7 +121,8 @@ func (s *service) hostMount(m *mount) {
 	s.needs = append(s.needs, need{
 		key:     m.key,
 		subject: m.onNode,
-		pick:    first(func(g Grant) bool { return g.Directory == m.grants[0].Directory && m.allowedBy(g) }),
+		pick:    m.longest,
+		writes:  !m.ReadOnly && !m.boundReadOnly,
 		use: func(g Grant) {
 			subpath, _ := subpathIn(g.Directory, m.onNode)
 			s.from("host_mounts", len(s.spec.HostMounts), m.key)
@@ -128,6 +162,11 @@ func (s *service) acceptUngranted(m *mount) bool {
 	if kind == emptyFolder {
 		lacks = "is empty"
 	}
+	if m.onNode != "" && t.use("around grant", m.onNode) {
+		if inner := grantedIn(m, t.allMounts()); len(inner) > 0 {
+			t.warn(m.key, "%s has no grant, so it does not share files with the granted %s%s", m.onNode, inner[0].onNode, s.orGrant(m))
+		}
+	}
 	switch {
 	case volume.Folder.Granted && !t.force:
 		t.refuse(m.key, "%s no longer matches a grant, and would return to the older data in volume %s; to accept that, use --force%s",
@@ -135,7 +174,7 @@ func (s *service) acceptUngranted(m *mount) bool {
 		return false
 	case m.onNode == "" || !t.settled && !t.offline:
 	case m.grants != nil:
-		t.note(m.key, m.onNode, "stays in its volume, because it is mounted writable and the grant "+m.grants[0].Name+" is read-only")
+		t.note(m.key, m.onNode, "stays in its volume, because a service writes to that and has only a read-only grant")
 	case kind != absent && kind != emptyFolder:
 	case t.offline:
 		if grantable(m.onNode) {

@@ -34,7 +34,7 @@ type mount struct {
 	frozen  bool // it is read-only, although the Compose file has it writable
 
 	onNode        string  // its source as a path of a node, if it is written as an absolute one
-	grants        []Grant // of the longest directory that contains onNode
+	grants        []Grant // of the directories that contain onNode
 	boundReadOnly bool    // driver_opts have the option ro
 }
 
@@ -63,6 +63,7 @@ func (t *translator) planStorage() {
 		}
 		return
 	}
+	t.keepWrittenVolumes(all)
 	state, owned := t.stateFiles(all), t.ownedFiles()
 	stores, roots := map[string]*store{}, t.roots(all, state)
 	for _, name := range sorted(t.Services) {

@@ -136,6 +136,9 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	if err := u.survey(); err != nil {
 		return none, err
 	}
+	if err := u.checkReplacedCopies(); err != nil {
+		return none, err
+	}
 	if err := u.chooseIsolation(ctx); err != nil {
 		return none, err
 	}

@@ -45,3 +45,16 @@ func TestSwitchBetweenVolumeAndGrant(t *testing.T) {
 		t.Errorf("the volume is %+v: %v", now, err)
 	}
 }
+
+func TestGrantReplacesACopyOnlyByForce(t *testing.T) {
+	f := newFixture(t)
+	text := "services:\n" + idle("web", "volumes: ['/mnt/app/a.conf:/a.conf', '/mnt/app/site:/site:ro']")
+	s := uploaded("compose.yaml", text, "/mnt/app/a.conf", "a", "/mnt/app/site/index", "b")
+	f.deploy(s, Options{})
+	request := api.CreateGrant{Name: "app", Nodes: []string{"simulated"}, HostResource: cluster.HostResource{Directory: "/mnt/app", Writable: true}}
+	_, err := f.api.Client(f.api.Operator()).ForTenant(apiservertest.Blue).CreateGrant(t.Context(), request)
+	require.NoError(t, err)
+	if got := f.check(s, Options{Replace: true}).Refusals; len(got) != 2 || got[0].Override != ByForce || got[1].Override != ByForce {
+		t.Errorf("got %+v", got)
+	}
+}
