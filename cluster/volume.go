@@ -63,7 +63,7 @@ type Volume struct {
 	DeclaredMiB int64 `json:"declared_mib,omitempty"`
 	// Token when a conversion last decided Storage; it orders the conversions that nodes remember
 	Converted uint64 `json:"converted,omitempty"`
-	// of the operating system on a disk, if known; it matters only to a VM that boots from the disk
+	// of a disk's operating system, or of a file system's last user; may be empty
 	Architecture Architecture `json:"architecture,omitempty"`
 
 	Lineage   string `json:"lineage,omitempty"`   // see LineageID

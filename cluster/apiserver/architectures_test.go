@@ -84,7 +84,10 @@ func TestPlacementFollowsUploads(t *testing.T) {
 	vm.Name = "vm"
 	sure(0, errors.Join(m.run(app), m.run(vm)))(t)
 	m.await("app", cluster.Active, m.other)
-	m.await("vm", cluster.Active, m.other)
+	vm.Name, vm.Volumes, vm.Requirements.Node = "blank", []api.VolumeSpec{{Volume: "blank"}}, m.await("vm", cluster.Active, m.other).Node
+	if sure(m.c.CreateVolume(t.Context(), api.CreateVolume{Name: "blank", SizeMiB: 1}))(t); m.other == cluster.ARM64 {
+		m.says(m.run(vm), "set requirements.architecture")
+	}
 	app.Name, app.Requirements.Architecture = "contrary", m.own
 	m.says(m.run(app), "remove that key")
 }

@@ -3,6 +3,7 @@ package apiserver
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -39,6 +40,9 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.P
 	found, err := s.planner().Plan(ctx, tenant, request)
 	shown := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}}
 	shown.Architectures, shown.Platform = found.Architectures, "linux/"+string(cmp.Or(found.Architectures...).OrDefault())
+	if slices.Contains(found.Architectures, cluster.AMD64) { // older clients keep building for it
+		shown.Platform = "linux/amd64"
+	}
 	var repositories []api.Applied
 	if len(body.Repositories) > 0 { // a comparison would confirm a guessed password
 		err = cmp.Or(callerOf(ctx).Check("update-repository", tenant), err)

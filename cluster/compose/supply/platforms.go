@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -70,7 +71,7 @@ func (s *Supply) suits(upload api.Image, image string) bool {
 
 // choosePlatform tells s.docker the platform for an upload, which stands for the workloads' image.
 // Unless they require one, the upload keeps its architecture, because their data is on such nodes.
-// A new upload gets the one that needs no emulation.
+// A new upload gets that of the project's others, or else that of most nodes.
 func (s *Supply) choosePlatform(ctx context.Context, upload, image string) error {
 	if err := s.askArchitectures(ctx); err != nil {
 		return err
@@ -79,8 +80,10 @@ func (s *Supply) choosePlatform(ctx context.Context, upload, image string) error
 	if old := s.images[upload]; old.State == cluster.ImageActive {
 		choices = append(choices, old.Architecture.OrDefault())
 	}
-	if s.mixed() {
-		choices = append(choices, s.docker.native(ctx))
+	for _, name := range slices.Sorted(maps.Keys(s.images)) {
+		if other := s.images[name]; other.Project == s.name && other.Format == cluster.FormatDockerArchive && !versionSuffix.MatchString(name) {
+			choices = append(choices, other.Architecture.OrDefault())
+		}
 	}
 	choices = append(choices, s.architectures...)
 	first := slices.IndexFunc(choices, func(a cluster.Architecture) bool { return slices.Contains(s.architectures, a) })
@@ -116,5 +119,5 @@ func (d *docker) explainBuild(ctx context.Context, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w; if that is \"exec format error\", your Docker (%s) cannot run programs for the nodes (%s): "+
-		"install qemu-user-static on its machine, or set DOCKER_HOST to an %[3]s one", err, native, d.architecture())
+		"install qemu-user-static on its machine, set DOCKER_HOST to an %[3]s one, or set platform: linux/%[2]s if the cluster has such nodes", err, native, d.architecture())
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -19,7 +21,7 @@ func TestBuildsFollowTheNodes(t *testing.T) {
 	write(t, f.engine+"/native", "arm64\n")
 	join := func(a cluster.Architecture) {
 		f.api.Change(func(tx store.Tx) error {
-			return state.Nodes.Put(tx, cluster.Node{ID: string(a), Architecture: a, Roles: []cluster.NodeRole{cluster.Compute}, Kinds: []cluster.Kind{cluster.KindContainer}})
+			return state.Nodes.Put(tx, cluster.Node{ID: uuid.NewString(), Architecture: a, Roles: []cluster.NodeRole{cluster.Compute}, Kinds: []cluster.Kind{cluster.KindContainer}})
 		})
 	}
 	// up fails unless it builds for that architecture. It returns the workload's requirement.
@@ -41,9 +43,10 @@ func TestBuildsFollowTheNodes(t *testing.T) {
 		t.Errorf("platform has changed a workload without need, or has no note: %s", &f.said)
 	}
 	join(cluster.ARM64)
+	join(cluster.ARM64)
 	up("", Options{Build: true}, "amd64") // it stays with its data
 	require.NoError(t, f.c.DeleteImage(t.Context(), "shop-web"))
-	up("", Options{}, "arm64", "shop-web created") // without emulation
+	up("", Options{}, "arm64", "shop-web created") // as most nodes are
 	if required := up("amd64", Options{}, "amd64", "shop-web changed"); required != cluster.AMD64 {
 		t.Errorf("the workload requires %q", required)
 	}

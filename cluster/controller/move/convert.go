@@ -141,17 +141,18 @@ func (c *moveSet) findHome(r store.Reader, v cluster.Volume, chosen string) erro
 
 // claimantsOf returns the services and jobs that name a volume, as in moveSet.claimants.
 func claimantsOf(r store.Reader, v cluster.Volume) (all []cluster.Instance) {
-	add := func(name string, spec cluster.WorkloadSpec) {
-		all = append(all, cluster.Instance{Name: name, Tenant: v.Tenant, Kind: spec.Kind, Spec: spec})
+	add := func(name string, recipe cluster.Recipe) {
+		spec := recipe.Spec
+		all = append(all, cluster.Instance{Name: name, Tenant: v.Tenant, Kind: spec.Kind, Spec: spec, Image: recipe.Image})
 	}
 	for s := range state.Services.By(r, state.ByTenant, v.Tenant) {
 		if !s.Deleting && state.NamesVolume(s.Current.Spec, v) {
-			add("service "+s.Name, s.Current.Spec)
+			add("service "+s.Name, s.Current.Recipe)
 		}
 	}
 	for j := range state.Jobs.By(r, state.ByTenant, v.Tenant) {
 		if !j.Deleting && state.NamesVolume(j.Recipe.Spec, v) {
-			add("job "+j.Name, j.Recipe.Spec)
+			add("job "+j.Name, j.Recipe)
 		}
 	}
 	return all

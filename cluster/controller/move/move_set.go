@@ -247,7 +247,7 @@ func (g *closure) addVolume(v cluster.Volume) {
 		}
 		for j := range state.Jobs.By(g.r, state.ByTenant, g.tenant) {
 			if !j.Deleting && state.NamesVolume(j.Recipe.Spec, v) && g.visit(j.ID) {
-				g.addClaimant("job "+j.Name, j.Recipe.Spec)
+				g.addClaimant("job "+j.Name, j.Recipe)
 			}
 		}
 	})
@@ -258,7 +258,7 @@ func (g *closure) addService(s cluster.Service) {
 	if !g.visit(s.ID) {
 		return
 	}
-	g.addClaimant("service "+s.Name, s.Current.Spec)
+	g.addClaimant("service "+s.Name, s.Current.Recipe)
 	for i := range state.Instances.By(g.r, state.ByService, s.ID) {
 		if !i.Member.Kept && i.Desired != cluster.WantDeleted {
 			g.addInstance(i)
@@ -275,8 +275,9 @@ func (g *closure) addService(s cluster.Service) {
 	}
 }
 
-func (g *closure) addClaimant(name string, spec cluster.WorkloadSpec) {
-	g.claimants = append(g.claimants, cluster.Instance{Name: name, Tenant: g.tenant, Kind: spec.Kind, Spec: spec})
+func (g *closure) addClaimant(name string, recipe cluster.Recipe) {
+	spec := recipe.Spec
+	g.claimants = append(g.claimants, cluster.Instance{Name: name, Tenant: g.tenant, Kind: spec.Kind, Spec: spec, Image: recipe.Image})
 	g.addNamedVolumes(spec)
 	for _, entry := range spec.Volumes {
 		g.addVolumeNamed(entry.CopyOf)

@@ -336,3 +336,17 @@ func TestChosenTargetHasDiskSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestTargetsFollowTheArchitecture(t *testing.T) {
+	f := newFixture(t)
+	f.node(2, func(n *cluster.Node) { n.Architecture, n.Capacity.MemoryMiB = cluster.ARM64, 100_000 })
+	if m, err := f.begin(Request{Instance: id("db")}); err != nil || m.To != id("n3") {
+		t.Errorf("the data goes to %s, and not to the amd64 node: %v", m.To, err)
+	}
+	f.volume("idle", func(v *cluster.Volume) { v.State = cluster.VolumeAvailable })
+	spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Volumes: []cluster.VolumeSpec{{Volume: "idle", Target: "/idle"}}}
+	put(f, state.Jobs.Table, cluster.Job{ID: id("job"), Name: "job", Tenant: tenant, Recipe: cluster.Recipe{Spec: spec, Image: &cluster.ImageContent{}}}, nil)
+	if _, err := f.begin(Request{Volume: id("idle"), To: id("n2")}); err == nil || !strings.Contains(err.Error(), "of another architecture") {
+		t.Errorf("the volume of a job with an amd64 upload: %v", err)
+	}
+}

@@ -259,9 +259,10 @@ func (t *targets) choose(refused []string) (string, error) {
 	return "", state.Final(cluster.WithCause(err, cluster.CauseNoNode))
 }
 
-// rank returns the sort key of a suitable node; lower is better. Nodes are compared first by disk
-// pressure, then by their number of instances of the services being moved, and finally by their
-// highest utilization of memory, CPU or disk after the move.
+// rank returns the sort key of a suitable node; lower is better. Nodes of the source's architecture
+// come first, because data may not be portable. They are then compared by disk pressure, by their
+// number of instances of the services being moved, and finally by their highest utilization of
+// memory, CPU or disk after the move.
 func (t *targets) rank(n cluster.Node) []float64 {
 	peers := 0
 	for _, other := range slices.AppendSeq(slices.Clone(t.incoming[n.ID]), state.Instances.By(t.r, state.ByNode, n.ID)) {
@@ -274,7 +275,11 @@ func (t *targets) rank(n cluster.Node) []float64 {
 	for _, v := range slices.AppendSeq(slices.Clone(t.set.volumes), state.Volumes.By(t.r, state.ByNode, n.ID)) {
 		taken.DiskMiB += v.SizeMiB
 	}
-	return []float64{t.diskPressure(n.ID), float64(peers), max(share(taken.MemoryMiB, limit.MemoryMiB), share(taken.CPU, limit.CPU), share(taken.DiskMiB, limit.DiskMiB))}
+	foreign := 0.0
+	if n.Architecture.OrDefault() != t.source.Architecture.OrDefault() {
+		foreign = 1
+	}
+	return []float64{foreign, t.diskPressure(n.ID), float64(peers), max(share(taken.MemoryMiB, limit.MemoryMiB), share(taken.CPU, limit.CPU), share(taken.DiskMiB, limit.DiskMiB))}
 }
 
 // Levels of disk pressure.

@@ -59,7 +59,7 @@ type Plan struct {
 	SecurityGroups, PrunedSecurityGroups []Step
 	Notes, Warnings                      []string
 
-	Architectures []cluster.Architecture // of the nodes that run containers, sorted
+	Architectures []cluster.Architecture // of the nodes that run containers, the most common first
 }
 
 // Step describes a service, job or security group before its change, and that change.

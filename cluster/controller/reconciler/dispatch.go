@@ -41,8 +41,10 @@ func (r *Reconciler) decideInstances(view store.Reader, now time.Time) {
 			request := state.PlacementRequest(view, i, s.company.Company)
 			request.Avoid = slices.Clone(m.avoid)
 			r.avoidFaults(&request)
-			if m.refusal == "" && request.Architecture == "" && request.Node == "" && request.Beside == "" { // later attempts take any node
-				request.Architecture = state.ProvenArchitecture(view, r.overcommit, i)
+			if request.Architecture == "" && request.Node == "" && request.Beside == "" {
+				if preferred, firm := state.PreferredArchitecture(view, r.overcommit, i); firm || m.refusal == "" {
+					request.Architecture = preferred
+				}
 			}
 			if i.IsCNCI() {
 				request.Avoid = append(request.Avoid, state.TakenNodes(view, i)...)

@@ -33,7 +33,14 @@ func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 		return nil
 	}
 	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, after.ID)) {
+		crossed := ran && v.Content == cluster.ContentFiles && !after.Architecture.Allows(v.Architecture)
+		if crossed {
+			v.Architecture = after.Architecture
+		}
 		if v.Made && !(found && state.Scratch(v)) {
+			if crossed {
+				err = errors.Join(err, state.Volumes.Put(tx, v))
+			}
 			continue
 		}
 		if ran {

@@ -136,7 +136,7 @@ func compare(from, to cluster.Recipe) (keys []string, needed change) {
 			keys = append(keys, key+"."+inner)
 		}
 	}
-	if digestOf(from.Image) != digestOf(to.Image) && !slices.Contains(keys, "image") {
+	if !sameImage(from.Image, to.Image) && !slices.Contains(keys, "image") {
 		keys = append(keys, "image")
 	}
 	for _, key := range keys {
@@ -150,11 +150,12 @@ func compare(from, to cluster.Recipe) (keys []string, needed change) {
 	return keys, needed
 }
 
-func digestOf(image *cluster.ImageContent) string {
-	if image == nil {
-		return ""
+// sameImage is false for the same content if it was uploaded again for another architecture.
+func sameImage(from, to *cluster.ImageContent) bool {
+	if from == nil || to == nil {
+		return from == to
 	}
-	return image.Digest
+	return from.Digest == to.Digest && to.Architecture.Allows(from.Architecture)
 }
 
 // changesTo returns a function that says what an instance needs in order to run a revision. It

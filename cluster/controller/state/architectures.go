@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -18,16 +19,16 @@ func NodeArchitecture(r store.Reader, id string) cluster.Architecture {
 	return ""
 }
 
-// Architectures returns those of the compute nodes that accept selects, sorted. It includes nodes
-// that are only unavailable for now.
-func Architectures(r store.Reader, accept func(cluster.Node) bool) (found []cluster.Architecture) {
+// Architectures returns those of the compute nodes that accept selects, the most common first. It
+// includes nodes that are only unavailable for now.
+func Architectures(r store.Reader, accept func(cluster.Node) bool) []cluster.Architecture {
+	counts := map[cluster.Architecture]int{}
 	for n := range Nodes.All(r) {
-		if a := n.Architecture.OrDefault(); !slices.Contains(found, a) && computes(n) && accept(n) {
-			found = append(found, a)
+		if computes(n) && accept(n) {
+			counts[n.Architecture.OrDefault()]++
 		}
 	}
-	slices.Sort(found)
-	return found
+	return slices.SortedFunc(maps.Keys(counts), func(a, b cluster.Architecture) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
 }
 
 func computes(n cluster.Node) bool {
@@ -123,19 +124,28 @@ func couldHost(r store.Reader, n cluster.Node, i cluster.Instance) bool {
 	return computes(n) && Meets(n, i.Spec) && LackingGrant(r, i.Tenant, i.Spec.Grants(), n.ID) == ""
 }
 
-// ProvenArchitecture returns the architecture on which an instance without an uploaded image has
-// run, if such a node suits it now. Its image may not exist for another.
-func ProvenArchitecture(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) cluster.Architecture {
-	if i.Architecture == "" && !i.Displaced || i.Image != nil || i.IsCNCI() {
-		return ""
+// PreferredArchitecture returns the architecture on which an instance or its volumes were last
+// used, if such a node suits it now. With firm, the instance waits for room there: its data may not
+// be portable, and its group could not leave a node that refuses an image.
+func PreferredArchitecture(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) (last cluster.Architecture, firm bool) {
+	if i.Kind == cluster.KindVM || i.IsCNCI() {
+		return "", false
 	}
-	proven, obstacle := i.Architecture.OrDefault(), placementObstacles(r, overcommit, []cluster.Instance{i})
-	for n := range Nodes.All(r) {
-		if proven.Allows(n.Architecture) && obstacle(n) == "" {
-			return proven
+	for v := range Volumes.By(r, ByInstance, i.ID) {
+		if v.Made && !v.Ephemeral {
+			last, firm = cmp.Or(last, v.Architecture), true
 		}
 	}
-	return ""
+	if last = cmp.Or(i.Architecture, last); last == "" && !firm && !i.Displaced && !i.Bound {
+		return "", false
+	}
+	obstacle := placementObstacles(r, overcommit, []cluster.Instance{i})
+	for n := range Nodes.All(r) {
+		if n.ID != i.Node && last.OrDefault().Allows(n.Architecture) && !n.Impaired && !n.SetAside() && obstacle(n) == "" {
+			return last.OrDefault(), firm || Grouped(r, i)
+		}
+	}
+	return "", false
 }
 
 // Unproven returns a function that reports whether one of the instances has a registry's image
@@ -214,6 +224,8 @@ func (t Template) checkArchitecture(r store.Reader) error {
 	remedy := fmt.Sprintf("use an image for %s (in a Compose file, set platform: linux/%[1]s)", other)
 	if required != "" {
 		need, remedy = fmt.Sprintf("it requires %s", needed), "change requirements.architecture (in a Compose file, platform)"
+	} else if t.Instance.Spec.Requirements.Architecture = other; t.architecture(r) == other {
+		need, remedy = "its image or boot volume has no recorded architecture, and counts as amd64", fmt.Sprintf("set requirements.architecture if it is for %s", other)
 	} else if i.Kind != cluster.KindContainer {
 		remedy = fmt.Sprintf("use an image for %s", other)
 	}

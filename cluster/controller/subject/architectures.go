@@ -22,7 +22,7 @@ func likelyArchitecture(volumes []cluster.Volume, instances []cluster.Instance) 
 	return likely.OrDefault()
 }
 
-// architectureOf returns the architecture of the operating system in a part, if it is known. The
+// architectureOf returns the architecture of a part, as in cluster.Volume, if it is known. The
 // part may have a target in place of its original.
 func (c Copy) architectureOf(p cluster.Part) (a cluster.Architecture) {
 	if at := slices.IndexFunc(c.Parts, func(own cluster.Part) bool { return own.ID == p.ID }); at >= 0 && p.ID != "" {

@@ -160,7 +160,11 @@ func (f *Forecast) restart(i cluster.Instance) outage {
 	if !failover.Fits(f.r, f.Overcommit, f.roomOn) {
 		return lasting("no other node has room for it now", makeRoom)
 	}
-	if !failover.Fits(f.r, f.Overcommit, f.provenRoom(failover.Group)) {
+	if kept, firm := state.PreferredArchitecture(f.r, f.Overcommit, i); firm &&
+		!failover.Fits(f.r, f.Overcommit, f.roomExcept(func(n cluster.Node) bool { return !kept.Allows(n.Architecture) })) {
+		return lasting(fmt.Sprintf("no other %s node has room for it now", kept), makeRoom)
+	}
+	if !failover.Fits(f.r, f.Overcommit, f.roomExcept(state.Unproven(f.r, failover.Group))) {
 		return lasting("only nodes of another architecture could take it, and its image may not exist for them",
 			advise("Ask an operator for room on another %s node", state.NodeArchitecture(f.r, i.Node)))
 	}
@@ -217,11 +221,10 @@ func (f *Forecast) roomOn(n cluster.Node) cluster.Resources {
 	return room
 }
 
-// provenRoom is roomOn, but finds no room on the nodes that may be unable to run a group's images.
-func (f *Forecast) provenRoom(group []cluster.Instance) func(cluster.Node) cluster.Resources {
-	unproven := state.Unproven(f.r, group)
+// roomExcept is roomOn, but finds no room on the excluded nodes.
+func (f *Forecast) roomExcept(excluded func(cluster.Node) bool) func(cluster.Node) cluster.Resources {
 	return func(n cluster.Node) cluster.Resources {
-		if unproven(n) {
+		if excluded(n) {
 			return cluster.Resources{}
 		}
 		return f.roomOn(n)
@@ -246,7 +249,7 @@ func (f *Forecast) isContested(i cluster.Instance) bool {
 		}
 	}
 	// Another architecture counts only if it can run all of them.
-	own, roomOn := state.NodeArchitecture(f.r, i.Node), f.provenRoom(leaving)
+	own, roomOn := state.NodeArchitecture(f.r, i.Node), f.roomExcept(state.Unproven(f.r, leaving))
 	tied := slices.ContainsFunc(leaving, func(other cluster.Instance) bool { return state.ArchitectureOf(f.r, other) != "" })
 	for n := range state.Nodes.All(f.r) {
 		if needed.Fits(free) {

@@ -160,6 +160,7 @@ func TestForecast(t *testing.T) {
 
 		"image untried on arm64": {with{twoNodes, onARM}, "lasting none", "may not exist"},
 		"image runs on arm64":    {with{twoNodes, onARM, neighbour("blue", "b"), func(w *world) { w.last().Spec.Requirements.MemoryMiB = 1 }}, "brief none", "restarts"},
+		"data waits for amd64":   {with{onARM, neighbour("red", "c")}, "lasting none", "no other amd64 node has room"},
 		"disk for amd64":         {with{twoNodes, onARM, vm, anyNode}, "lasting none", "1 of another architecture"},
 
 		"local":          {with{local}, "lasting all", "ciao move --volume data --storage ceph"},

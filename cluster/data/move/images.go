@@ -87,7 +87,7 @@ func (t *target) checkIdentity(ctx context.Context, s payload.Start) error {
 		return err
 	}
 	err = fmt.Errorf("%w: %s has another version of image %s than instance %s, and that may not read its data; "+
-		"copy the instance's image there with `docker save`, `docker load` and `docker tag`, or update the instance first",
+		"update the instance first or, only if both nodes have the same architecture, copy its image there with `docker save`, `docker load` and `docker tag`",
 		cluster.ErrConflict, t.host.Name(), s.Spec.Image, s.Name)
 	return cluster.WithCause(err, cluster.CauseNoNode)
 }
