@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/grant"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/recovery"
@@ -68,6 +69,11 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 	lost := how.Lost
 	if err := how.validate(); err != nil {
 		return node, err
+	}
+	if n, unknown := findNode(c.View(), ref); unknown == nil && !lost {
+		if err := grant.ProbeEvacuation(ctx, c.RunTask, c.View(), n); err != nil {
+			return node, err
+		}
 	}
 	node, err = c.changeNode(ctx, ref, match, func(tx store.Tx, n *cluster.Node) (event cluster.Event, err error) {
 		switch {

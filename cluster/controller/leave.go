@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/grant"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -36,6 +37,8 @@ func (c *Controller) Leave(ctx context.Context, id string, how Departure) (node 
 	node, err = c.Node(ctx, id)
 	if err == nil && (lost || node.State == cluster.NodeMissing) {
 		err = c.view(ctx, func(r store.Reader) error { return members.CheckRelease(r, id) })
+	} else if err == nil {
+		err = grant.ProbeEvacuation(ctx, c.RunTask, c.View(), node)
 	}
 	switch {
 	case errors.Is(err, cluster.ErrNotFound):

@@ -26,7 +26,7 @@ var servicePages = nounPages[api.Service]{
 		return "Its instances will be deleted, with everything that they have written outside volumes. Volumes that are not ephemeral stay, and so do secrets."
 	},
 	members:  func(s api.Service) client.InstanceFilter { return client.InstanceFilter{Service: s.ID} },
-	omit:     []string{"ready", "updated", "rollout", "workload", "kind", "image", "revision", "previous revision", "address", "ports", "external ips", "urls"},
+	omit:     []string{"ready", "updated", "rollout", "workload", "kind", "image", "revision", "previous revision", "address", "ports", "external ips", "urls", "host mounts", "devices"},
 	template: "service.html",
 	more:     overviewOfService,
 }

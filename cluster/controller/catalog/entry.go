@@ -53,7 +53,7 @@ func newEntry(i cluster.Instance) entry {
 		nameKey: natural.Key(i.Name),
 		ageKey:  string(binary.BigEndian.AppendUint64(nil, ^uint64(i.Created.UnixNano()))),
 	}
-	if i.Member.Pull.Error != "" {
+	if i.Member.Pull.Error != "" && i.Member.Pull.Image != "" {
 		e.failedPull = new(i.Member.Pull)
 	}
 	lines := []string{i.Name}

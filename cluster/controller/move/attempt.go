@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/command"
+	"github.com/ciaocloud/ciao/cluster/controller/grant"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
@@ -171,6 +172,9 @@ func (s *session) run(ctx context.Context) error {
 			return err != nil
 		})
 	})
+	if err := grant.ProbeFor(steps, s.Tasks, s.Store.Latest(), s.set.instances, func(id string) bool { return id == s.move.To }); err != nil {
+		return cmp.Or(context.Cause(steps), cluster.WithCause(err, cluster.CauseNoNode))
+	}
 	result, err := s.transfer(ctx, steps)
 	if err != nil {
 		return cmp.Or(context.Cause(steps), err)

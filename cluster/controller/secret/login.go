@@ -62,7 +62,7 @@ func (v *Vault) DeliverLogin(ctx context.Context, node, instance, registry strin
 	if err != nil {
 		return nil, err
 	}
-	if pull := i.Member.Pull; pull.Open() && cluster.RegistryOf(pull.Image) == registry { // its node pulls for its successor
+	if pull := i.Member.Pull; pull.Open() && pull.Image != "" && cluster.RegistryOf(pull.Image) == registry { // its node pulls for its successor
 		i.Spec, i.Image = cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: pull.Image}, nil
 	}
 	if i.Registry() != registry {

@@ -64,7 +64,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	r := env.Store.Latest()
 	s.service, s.members, s.now = service, membersOf(tx, service), time.Now().UTC()
 	s.secrets, s.room, s.taken = newestSecrets(r, service), roomFor(r, service), takenNumbers(r, service)
-	s.dropped, s.logs = func(to cluster.Revision) string { return ListSome(droppedVolumes(r, service, to.Spec), ", ") }, env.Nodes != nil
+	s.dropped, s.logs = func(to cluster.Revision) string { return droppedMounts(r, service, to.Spec) }, env.Nodes != nil
 	s.waiting, s.needed = waitingOf(r, service), service.Deleting && hasLeavingDependents(r, service)
 	s.busy = func() time.Time { return lastBusy(r, service, s.now) }
 	subnet, _ := state.Subnets.Get(r, service.Subnet)

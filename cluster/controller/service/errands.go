@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/grant"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -170,10 +171,26 @@ func (e *errands) pullOnce(ctx context.Context, one errand, slots chan struct{})
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
+		if one.pull.Image == "" {
+			return e.probeGrants(ctx, one.instance)
+		}
 		return e.env.Nodes.Pull(ctx, one.instance, one.pull.Image, one.pull.Policy)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// probeGrants checks the grants of an instance's successor on the nodes that it could get.
+func (e *errands) probeGrants(ctx context.Context, instance string) error {
+	r := e.env.Store.Latest()
+	i, _ := state.Instances.Get(r, instance)
+	s, _ := state.Services.Get(r, i.Service)
+	if e.env.Tasks == nil {
+		return nil
+	}
+	names := s.Current.Spec.Grants()
+	stays := state.LackingGrant(r, s.Tenant, names, i.Node) == "" && state.IsPinned(r, i)
+	return grant.Probe(ctx, e.env.Tasks, r, s.Tenant, names, func(id string) bool { return !stays || id == i.Node })
 }
 
 // recordPull stores the state of a pull, unless the service has asked for another since.

@@ -34,14 +34,43 @@ func hostMountLosses(r store.Reader, s cluster.Service, to cluster.WorkloadSpec)
 	for _, was := range slices.DeleteFunc(used, func(m mount) bool { return m.ReadOnly }) {
 		now := shownAt(allMounts(r, s, to, numbersOrFirst(s)[0]), was.Target)
 		if !sameDirectory(r, s.Tenant, was, now) {
-			losses = append(losses, loss{
-				cause:   cluster.CauseVolume,
-				refusal: fmt.Sprintf("%s would get %s at %s, in place of %s, which has its data; keep that mount, or use --force, which keeps those files", s.Name, now, was.Target, was),
-				note:    fmt.Sprintf("%s does not get %s at %s; its files stay on the node", s.Name, was, was.Target),
-			})
+			losses = append(losses, hostLoss(s, was.Target, was, now))
 		}
 	}
 	return losses
+}
+
+// coveredHostFiles finds the new mounts inside a writable host mount. None gets a copy.
+func coveredHostFiles(r store.Reader, s cluster.Service, before, after []mount) (losses []loss) {
+	for _, inner := range after {
+		was := shownAt(before, inner.Target)
+		if was.grant != "" && !was.ReadOnly && was.Target != inner.Target && !sameDirectory(r, s.Tenant, was, inner) {
+			l := hostLoss(s, inner.Target, was, inner)
+			l.ifAt = inner.Target
+			losses = append(losses, l)
+		}
+	}
+	return losses
+}
+
+func hostLoss(s cluster.Service, target string, was, now mount) loss {
+	return loss{
+		cause:   cluster.CauseVolume,
+		refusal: fmt.Sprintf("%s would get %s at %s, in place of %s, which has its data; keep that mount, or use --force, which keeps those files", s.Name, now, target, was),
+		note:    fmt.Sprintf("%s does not get %s at %s; its files stay on the node", s.Name, was, target),
+	}
+}
+
+// droppedMounts names the mounts with data that a rollback to a workload would detach, or is empty.
+func droppedMounts(r store.Reader, s cluster.Service, to cluster.WorkloadSpec) string {
+	var mounts []string
+	if volumes := droppedVolumes(r, s, to); len(volumes) > 0 {
+		mounts = append(mounts, "volume "+ListSome(volumes, ", "))
+	}
+	if len(hostMountLosses(r, s, to)) > 0 {
+		mounts = append(mounts, "a writable host mount")
+	}
+	return ListSome(mounts, " and ")
 }
 
 // sameDirectory reports whether two mounts show one directory of a node, perhaps by different

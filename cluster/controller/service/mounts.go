@@ -169,6 +169,9 @@ func mountLosses(r store.Reader, old, s cluster.Service) (losses []loss) {
 			from = roster.byNumber[number].Spec
 		}
 		before, after := allMounts(r, s, from, number), allMounts(r, s, s.Current.Spec, number)
+		if !roster.vacant(number) && roster.byNumber[number].Bound {
+			losses = append(losses, coveredHostFiles(r, s, before, after)...)
+		}
 		for _, was := range before {
 			if !was.hasData() {
 				continue

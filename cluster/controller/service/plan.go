@@ -18,7 +18,7 @@ type situation struct {
 	room    int               // how many more instances the quota and the subnet hold
 	cutOff  bool              // most nodes are missing
 	taken   func(number int) bool
-	dropped func(to cluster.Revision) string // names a volume that a rollback would detach
+	dropped func(to cluster.Revision) string // names the mounts that a rollback would detach
 	waiting waiting                          // for its dependencies
 	needed  bool                             // it is being deleted, but its dependents stop first
 	// busy returns when another service of its project was last starting; zero if there is none

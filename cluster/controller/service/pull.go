@@ -78,22 +78,34 @@ func pullPolicy(r *cluster.Revision, must bool) cluster.PullPolicy {
 func (p *planner) lacksImage(m *member) bool {
 	next, pull := &p.service.Current, m.Member.Pull
 	other := m.Image != nil || m.Spec.Image != next.Spec.Image || m.Member.Pulls < next.Pulls
-	pulled := pull.Revision == next.Number && pull.Ended && pull.Error == ""
+	pulled := pull.Revision == next.Number && pull.Ended && pull.Error == "" && pull.Image != ""
 	return m.canPull && m.State == cluster.Active && (m.good() || m.Member.Served) && other && !pulled && !m.onOtherArchitecture(next.Recipe) &&
 		cluster.Instance{Spec: next.Spec, Image: next.Image}.MayPull()
 }
 
-// pull asks an instance's node for the image of its successor. If the node has failed to pull it,
-// pull ends the update, and reports that.
+// mustProbe reports whether a ready instance must wait until nodes have checked the grants of its
+// successor. That request is a pull without an image, and comes before any other.
+func (p *planner) mustProbe(m *member) bool {
+	next, pull := &p.service.Current, m.Member.Pull
+	probed := pull.Revision == next.Number && (pull.Image != "" || pull.Ended && pull.Error == "")
+	return next.Spec.UsesGrants() && m.canPull && m.State == cluster.Active && m.good() && m.needs >= restart && !probed
+}
+
+// pull asks an instance's node for the image of its successor, after any probe of its grants. If
+// either has failed, pull ends the update, and reports that.
 func (p *planner) pull(m *member) (failed bool) {
 	s, pull := &p.service, m.Member.Pull
-	stale := pull.Revision != s.Current.Number || pull.Since.Before(latest(s.Rollout.Changed, m.Changed))
+	image := s.Current.Spec.Image
+	if p.mustProbe(m) {
+		image = ""
+	}
+	stale := pull.Revision != s.Current.Number || pull.Image != image || pull.Since.Before(latest(s.Rollout.Changed, m.Changed))
 	switch {
 	case stale, pull.Ended && !s.Rollout.Active() && p.overdue(pull.Since):
 		if p.edit(m) {
 			m.Member.Pull = cluster.ImagePull{
 				Revision: s.Current.Number,
-				Image:    s.Current.Spec.Image,
+				Image:    image,
 				Policy:   pullPolicy(&s.Current, p.mustPull()),
 				Since:    p.s.now,
 			}
@@ -101,7 +113,7 @@ func (p *planner) pull(m *member) (failed bool) {
 		return false
 	case !pull.Ended || !s.Rollout.Active():
 		return false
-	case p.mustPull():
+	case p.mustPull() && image != "":
 		p.giveUpPull(m, pull.Error)
 		return true
 	}
@@ -109,6 +121,10 @@ func (p *planner) pull(m *member) (failed bool) {
 	if s.Spec.Update.OnFailure == "" && len(s.Ahead) == 0 { // nothing can have been migrated
 		policy = cluster.RollBackOnFailure
 	}
-	p.abandon(m, "its image could not be pulled: "+pull.Error, policy)
+	reason := pull.Error
+	if image != "" {
+		reason = "its image could not be pulled: " + reason
+	}
+	p.abandon(m, reason, policy)
 	return true
 }

@@ -245,8 +245,8 @@ func (p *planner) abandon(culprit *member, reason string, policy cluster.Failure
 	if len(discarded) > 0 {
 		losses = append(losses, "discard "+ListSome(discarded, ", "))
 	}
-	if volumes := p.s.dropped(*s.Previous); volumes != "" {
-		losses = append(losses, "detach volume "+volumes)
+	if mounts := p.s.dropped(*s.Previous); mounts != "" {
+		losses = append(losses, "detach "+mounts)
 	}
 	switch {
 	case policy == cluster.PauseOnFailure:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/route"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -165,6 +166,7 @@ func Interruption(r store.Reader, change Result) string {
 	s := change.Service
 	at := slices.IndexFunc(s.Spec.Routes, func(route cluster.Route) bool { return route.Redirect == "" })
 	lasting := slices.ContainsFunc(s.Current.Spec.Volumes, func(v cluster.VolumeSpec) bool { return !v.Ephemeral })
+	lasting = lasting || state.ExclusiveGrant(r, s.Tenant, s.Current.Spec) != ""
 	restarts := change.Effect == cluster.EffectRestart || change.Effect == cluster.EffectReplace
 	if at < 0 || !restarts || lasting || s.Current.Spec.Drain == cluster.StartFirst || s.Spec.Count > s.Policy().Parallel {
 		return ""

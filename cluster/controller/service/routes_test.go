@@ -249,6 +249,11 @@ func TestInterruptionNamesTheRemedy(t *testing.T) {
 			if got := Interruption(w.db.Latest(), Result{Service: w.service(), Effect: cluster.EffectReplace}); got != c.want {
 				t.Errorf("%+v: got %q", c, got)
 			}
+			writer := w.service()
+			writer.Current.Spec.HostMounts = []cluster.HostMount{{Grant: "media"}}
+			if got := Interruption(w.db.Latest(), Result{Service: writer, Effect: cluster.EffectReplace}); got != "" {
+				t.Errorf("%+v with a writable host mount: got %q", c, got)
+			}
 		})
 	}
 }

@@ -97,6 +97,8 @@ func (r *roster) reason(status Status) (summary, detail string) {
 		return "", s.Obstacle.Reason
 	case unready != nil:
 		return progress + "waits for " + unready.Name, ", which " + unready.trouble()
+	case pulling != nil && pulling.Member.Pull.Image == "":
+		return progress + "checks its grants before it stops " + pulling.Name, ""
 	case pulling != nil:
 		return progress + "pulls the new image before it stops " + pulling.Name, prefixed(": ", pulling.Member.Pull.Error)
 	case trial != nil && s.Rollout.Active():

@@ -106,7 +106,7 @@ func (p *planner) update() (stopped bool) {
 				p.fail(nil, "no instance of it has become ready, and none is left to try it")
 				return true
 			}
-		case (!early || !m.good()) && p.lacksImage(m):
+		case (!early || !m.good()) && (p.mustProbe(m) || p.lacksImage(m)):
 			if p.pull(m) {
 				return true
 			}
