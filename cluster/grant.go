@@ -41,6 +41,9 @@ type GrantNode struct {
 	Node string `json:"node"` // id
 	// the mount point that contained the directory; starts wait while it is not mounted
 	MountPoint string `json:"mount_point,omitempty"`
+	// the directory of its file system that is mounted there; it changes if a bind mount is made
+	// while its disk is missing
+	MountRoot string `json:"mount_root,omitempty"`
 	// Identity is a path that is the same for all names of the resource on this node, such as bind
 	// mounts of a directory or links to a device. It is empty for a CDI name.
 	Identity string   `json:"identity,omitempty"`

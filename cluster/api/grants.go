@@ -49,4 +49,5 @@ type UpdateGrant struct {
 	AddNodes    []string `json:"add_nodes,omitempty" doc:"host names or ids; a node that has the grant already checks it again, and records its present mount point"`
 	RemoveNodes []string `json:"remove_nodes,omitempty" doc:"host names or ids of nodes on which nothing uses it"`
 	Shared      bool     `json:"shared,omitempty" doc:"allow it to overlap grants of other tenants on the added nodes"`
+	Force       bool     `json:"force,omitempty" doc:"accept that the directory is no longer on its recorded disk"`
 }

@@ -44,10 +44,11 @@ func (s *Server) createGrant(ctx context.Context, in *creation[api.CreateGrant])
 }
 
 func (s *Server) updateGrant(ctx context.Context, in *updateGrant) (cluster.Grant, error) {
-	update, call := controller.GrantUpdate{Add: in.Body.AddNodes, Remove: in.Body.RemoveNodes, Shared: in.Body.Shared}, callOf(ctx)
+	update, call := controller.GrantUpdate{Add: in.Body.AddNodes, Remove: in.Body.RemoveNodes, Shared: in.Body.Shared, Force: in.Body.Force}, callOf(ctx)
 	call.noteFlag("--add-node", len(update.Add) > 0)
 	call.noteFlag("--remove-node", len(update.Remove) > 0)
 	call.noteFlag("--shared", update.Shared)
+	call.noteFlag("--force", update.Force)
 	return s.config.Controller.UpdateGrant(ctx, scopeOf(ctx), in.Ref, update, in.match()...)
 }
 

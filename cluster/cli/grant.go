@@ -64,11 +64,12 @@ func (s *session) updateGrant() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "grant", ArgsUsage: "GRANT", Usage: "Add nodes to a grant, or remove some (operator)",
 		UsageText:    "  ciao update grant media --tenant blue --add-node nas2",
-		Description:  "A node that is added again repeats its check, and records the directory's present mount point.\nMount the disk first.",
+		Description:  "A node that is added again repeats its check, and records the directory's present mount point.",
 		BashComplete: s.complete(ofOperator{grants}),
 		Flags: []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "add-node", Usage: "add a `NODE` with the same files or device; repeatable"}, &request.AddNodes),
 			terminal.Repeated(&cli.StringFlag{Name: "remove-node", Usage: "remove a `NODE` on which nothing uses it; repeatable"}, &request.RemoveNodes),
+			&cli.BoolFlag{Name: "force", Usage: "accept that the directory is no longer on its recorded disk", Destination: &request.Force},
 			sharedGrantFlag(&request.Shared),
 		},
 		Action: s.changingGrant(func(ctx context.Context, c *client.Client, name string) (api.Grant, error) {

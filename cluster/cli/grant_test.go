@@ -161,8 +161,8 @@ services: [{name: tv, workload: tv, update: {stable: 0s, deadline: 4s}}]`), "/mn
 	time.Sleep(time.Second)
 	c.run("show service tv -f {{.rollout}}/{{.attention.cause}}", "updating/grant")
 	c.run("explain instance tv-1", "keeps trying")
-	c.run("update grant media --tenant blue --add-node NAS", `mount point has changed from "/mnt" to "/"`)
+	c.ends(4, "update grant media --tenant blue --add-node NAS", `is not mounted at "/mnt"`)
 	c.run("show instance tv-1 -f {{.state}}/{{.generation}}", "starting/1")
-	c.run("update grant media --tenant blue --add-node NAS")
+	c.run("update grant media --tenant blue --add-node NAS --force")
 	c.until("show service tv -f {{.rollout}}", "complete")
 }

@@ -28,7 +28,7 @@ func (c *Controller) CreateGrant(ctx context.Context, g cluster.Grant, refs []st
 	if err := cmp.Or(grant.CheckName(c.View(), g), err); err != nil {
 		return g, err
 	}
-	if g.Nodes, err = grant.Check(ctx, c.RunTask, g, nodes); err != nil {
+	if g.Nodes, err = grant.Check(ctx, c.RunTask, g, nodes, grant.RepositoryPaths(c.View())...); err != nil {
 		return g, err
 	}
 	g.ID, g.Created = uuid.NewString(), time.Now().UTC()
@@ -37,8 +37,8 @@ func (c *Controller) CreateGrant(ctx context.Context, g cluster.Grant, refs []st
 
 // GrantUpdate changes the nodes of a grant.
 type GrantUpdate struct {
-	Add, Remove []string // host names or ids
-	Shared      bool
+	Add, Remove   []string // host names or ids
+	Shared, Force bool
 }
 
 // UpdateGrant adds nodes to a grant, or has them check it again, and removes others.
@@ -51,7 +51,6 @@ func (c *Controller) UpdateGrant(ctx context.Context, scope, ref string, update 
 	if err != nil {
 		return g, err
 	}
-	old := g
 	g, err = Of(c, state.Grants).Change(ctx, scope, g.ID, match, func(tx store.Tx, g *cluster.Grant) error {
 		return cluster.Wrap(grant.Update(tx, g, change), "grant %q", g.Name)
 	})
@@ -59,9 +58,6 @@ func (c *Controller) UpdateGrant(ctx context.Context, scope, ref string, update 
 		return g, err
 	}
 	for _, n := range change.Add {
-		if was, _ := old.On(n.Node); was.MountPoint != n.MountPoint {
-			continue // the disk may only be unmounted, so the operator is warned first
-		}
 		for _, id := range grant.Waiting(c.View(), g, n.Node) {
 			if err := c.update(ctx, func(tx store.Tx) error { return grant.Retry(tx, id) }); err != nil {
 				return g, fmt.Errorf("grant %s is updated, but instances still wait for it; repeat the request: %w", g.Name, err)
@@ -86,8 +82,8 @@ func (c *Controller) checkGrantUpdate(ctx context.Context, g cluster.Grant, upda
 		}
 		change.Remove = append(change.Remove, n.ID)
 	}
-	change.Shared = update.Shared
-	change.Add, err = grant.Check(ctx, c.RunTask, g, added)
+	change.Shared, change.Force = update.Shared, update.Force
+	change.Add, err = grant.Check(ctx, c.RunTask, g, added, grant.RepositoryPaths(c.View())...)
 	return change, err
 }
 

@@ -11,11 +11,13 @@ type Grant struct {
 	Name       string               `json:"name"`
 	Resource   cluster.HostResource `json:"resource"`
 	MountPoint string               `json:"mount_point,omitempty"` // see cluster.GrantNode
+	MountRoot  string               `json:"mount_root,omitempty"`
 }
 
 // GrantChecker is a driver whose instances can use grants. While a granted resource is missing, its
 // Create and Start return errors with cluster.CauseGrant.
 type GrantChecker interface {
-	// CheckGrant describes a resource, or tells the operator why it cannot be granted.
-	CheckGrant(ctx context.Context, resource cluster.HostResource) (cluster.GrantNode, error)
+	// CheckGrant describes a resource, or tells the operator why it cannot be granted. A directory
+	// must not overlap the reserved paths, nor the driver's own.
+	CheckGrant(ctx context.Context, resource cluster.HostResource, reserved ...string) (cluster.GrantNode, error)
 }

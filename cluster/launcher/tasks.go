@@ -93,7 +93,7 @@ func (h host) run(ctx context.Context, request task.Request, report task.Report)
 	case request.ProbeStorage:
 		return task.Result{}, h.launcher.probeStorage(ctx)
 	case request.CheckGrant != nil:
-		return h.launcher.checkGrant(ctx, *request.CheckGrant)
+		return h.launcher.checkGrant(ctx, *request.CheckGrant, request.Reserved)
 	case request.Move != nil && h.launcher.config.Mover != nil:
 		return h.launcher.config.Mover.Step(ctx, *request.Move, report)
 	case h.launcher.config.Worker == nil:
@@ -106,11 +106,11 @@ func (h host) run(ctx context.Context, request task.Request, report task.Report)
 	return h.launcher.config.Worker.Run(ctx, h, request, report)
 }
 
-func (l *Launcher) checkGrant(ctx context.Context, resource cluster.HostResource) (task.Result, error) {
+func (l *Launcher) checkGrant(ctx context.Context, resource cluster.HostResource, reserved []string) (task.Result, error) {
 	checker, able := l.drivers[cluster.KindContainer].(driver.GrantChecker)
 	if !able {
 		return task.Result{}, fmt.Errorf("%w: grants are for containers, and this node runs none; choose a node with Docker", cluster.ErrInvalid)
 	}
-	found, err := checker.CheckGrant(ctx, resource)
+	found, err := checker.CheckGrant(ctx, resource, reserved...)
 	return task.Result{Grant: found}, err
 }

@@ -20,12 +20,12 @@ import (
 // be filled from it, not from the image or from the container's previous files.
 
 // adoptBeforeMounts adopts the waiting data before the driver mounts the instance's volumes, if an
-// empty volume overlaps that data, or if any volume covers moved data, which has no other copy. A
+// empty volume overlaps that data, or if any mount covers moved data, which has no other copy. A
 // container gets a VOLUME directory only if no volume covers it, so a missing container is first
 // created without volumes, in the previous generation.
 func (j *job) adoptBeforeMounts(ctx context.Context, instance driver.Instance, tell func(step, message string)) error {
 	config := &j.launcher.config
-	if instance.Kind != cluster.KindContainer || config.Restored == nil || len(instance.Volumes) == 0 {
+	if instance.Kind != cluster.KindContainer || config.Restored == nil || len(instance.Volumes)+len(instance.Spec.HostMounts) == 0 {
 		return nil
 	}
 	waiting, err := config.Restored.Waiting(instance.ID)
@@ -38,13 +38,14 @@ func (j *job) adoptBeforeMounts(ctx context.Context, instance driver.Instance, t
 		inside := slices.ContainsFunc(waiting, func(data driver.OwnData) bool { return isWithin(v.Target, data.Target) })
 		return covers && moved || (covers || inside) && mayBeFilled(v)
 	}
-	if !slices.ContainsFunc(instance.Volumes, affects) {
+	hides := func(m cluster.HostMount) bool { return affects(driver.Volume{Target: m.Target, ReadOnly: true}) } // it is never filled
+	if !slices.ContainsFunc(instance.Volumes, affects) && !slices.ContainsFunc(instance.Spec.HostMounts, hides) {
 		return nil
 	}
 	status, err := j.driver.Status(ctx, instance.ID)
 	// Generation 0 may be a temporary container that an interrupted Create has left.
 	if err == nil && (status.Condition == driver.Absent || status.Generation == 0) {
-		instance.Generation, instance.Volumes = instance.Generation-1, nil
+		instance.Generation, instance.Volumes, instance.Spec.HostMounts = instance.Generation-1, nil, nil
 		err = j.driver.Create(ctx, instance, tell)
 	}
 	if err != nil {

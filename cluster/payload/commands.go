@@ -84,6 +84,7 @@ type Grant struct {
 	Name       string               `cbor:"1,keyasint"`
 	Resource   cluster.HostResource `cbor:"2,keyasint"`
 	MountPoint string               `cbor:"3,keyasint,omitempty"` // see cluster.GrantNode
+	MountRoot  string               `cbor:"4,keyasint,omitempty"`
 }
 
 // RequestInventory asks a node to report all its instances (controller → agent, netagent). Older

@@ -19,7 +19,7 @@ type grantingDriver struct {
 	api *API
 }
 
-func (d grantingDriver) CheckGrant(_ context.Context, r cluster.HostResource) (found cluster.GrantNode, err error) {
+func (d grantingDriver) CheckGrant(_ context.Context, r cluster.HostResource, _ ...string) (found cluster.GrantNode, err error) {
 	if r.Directory == "" {
 		return found, nil
 	}

@@ -48,7 +48,7 @@ func grantsOf(r store.Reader, i cluster.Instance) (grants []payload.Grant) {
 	for _, name := range i.Spec.Grants() {
 		g, _ := state.GrantNamed(r, i.Tenant, name)
 		if n, has := g.On(i.Node); has {
-			grants = append(grants, payload.Grant{Name: name, Resource: g.HostResource, MountPoint: n.MountPoint})
+			grants = append(grants, payload.Grant{Name: name, Resource: g.HostResource, MountPoint: n.MountPoint, MountRoot: n.MountRoot})
 		}
 	}
 	return grants

@@ -19,8 +19,9 @@ const (
 	maxWarnings    = 8 // of one node
 )
 
-// Check has each node check the resource of a grant, and returns what they have found.
-func Check(ctx context.Context, run task.Runner, g cluster.Grant, nodes []cluster.Node) ([]cluster.GrantNode, error) {
+// Check has each node check the resource of a grant, and returns what they have found. A directory
+// must not overlap the reserved paths, through whatever links or mounts.
+func Check(ctx context.Context, run task.Runner, g cluster.Grant, nodes []cluster.Node, reserved ...string) ([]cluster.GrantNode, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var all []cluster.GrantNode
@@ -28,7 +29,7 @@ func Check(ctx context.Context, run task.Runner, g cluster.Grant, nodes []cluste
 		found, failures := make([]cluster.GrantNode, len(some)), make([]error, len(some))
 		var checks sync.WaitGroup
 		for k, n := range some {
-			checks.Go(func() { found[k], failures[k] = checkOn(ctx, run, g, n) })
+			checks.Go(func() { found[k], failures[k] = checkOn(ctx, run, g, n, reserved...) })
 		}
 		checks.Wait()
 		if err := cmp.Or(failures...); err != nil {
@@ -39,7 +40,7 @@ func Check(ctx context.Context, run task.Runner, g cluster.Grant, nodes []cluste
 	return all, nil
 }
 
-func checkOn(ctx context.Context, run task.Runner, g cluster.Grant, n cluster.Node) (found cluster.GrantNode, err error) {
+func checkOn(ctx context.Context, run task.Runner, g cluster.Grant, n cluster.Node, reserved ...string) (found cluster.GrantNode, err error) {
 	name := state.NodeName(n)
 	switch {
 	case n.State == cluster.NodeMissing:
@@ -49,12 +50,12 @@ func checkOn(ctx context.Context, run task.Runner, g cluster.Grant, n cluster.No
 	case !slices.Contains(n.Features, cluster.FeatureHostResources):
 		return found, state.Conflictf("node %s does not support grants; upgrade ciao there", name)
 	}
-	result, err := run(ctx, n.ID, task.Request{Tenant: g.Tenant, CheckGrant: &g.HostResource}, nil)
+	result, err := run(ctx, n.ID, task.Request{Tenant: g.Tenant, CheckGrant: &g.HostResource, Reserved: reserved}, nil)
 	if err != nil && ctx.Err() != nil {
 		return found, fmt.Errorf("%w: node %s has not checked %q within %s; make sure that its disk answers, and try again",
 			cluster.ErrTimeout, name, g.Source(), checkTimeout)
 	}
-	found = cluster.GrantNode{Node: n.ID, MountPoint: result.Grant.MountPoint, Identity: result.Grant.Identity}
+	found = cluster.GrantNode{Node: n.ID, MountPoint: result.Grant.MountPoint, MountRoot: result.Grant.MountRoot, Identity: result.Grant.Identity}
 	for _, warning := range result.Grant.Warnings[:min(len(result.Grant.Warnings), maxWarnings)] {
 		found.Warnings = append(found.Warnings, state.Clip(warning))
 	}

@@ -38,6 +38,7 @@ type Change struct {
 	Add    []cluster.GrantNode // they replace earlier checks by the same nodes
 	Remove []string            // ids
 	Shared bool
+	Force  bool // record the present mount even if the earlier disk is missing
 }
 
 // Update changes the nodes of a grant that the transaction has read.
@@ -58,9 +59,9 @@ func Update(tx store.Tx, g *cluster.Grant, change Change) error {
 		if !known || was.Identity != n.Identity {
 			fresh = append(fresh, n)
 		}
-		if known && was.MountPoint != n.MountPoint {
-			n.Warnings = append(slices.Clip(n.Warnings), fmt.Sprintf("its mount point has changed from %q to %q; "+
-				"mount its disk if that is missing, and then add the node once more, which starts the instances that wait", was.MountPoint, n.MountPoint))
+		if known && !change.Force && leftItsDisk(was, n) {
+			return state.Conflictf("on node %s, the disk that held it is not mounted at %q; mount it, or if the files have moved on purpose, use `ciao update grant` with --force",
+				nodeNames(tx, []cluster.GrantNode{n}), was.MountPoint)
 		}
 		g.Nodes = append(g.Nodes, n)
 	}
@@ -74,6 +75,11 @@ func Update(tx store.Tx, g *cluster.Grant, change Change) error {
 		return err
 	}
 	return errors.Join(state.SerializeAddresses(tx, g.ID), tell(tx, *g, "GrantChanged", "is now on %s", nodeNames(tx, g.Nodes)))
+}
+
+// leftItsDisk reports whether a node's new check has found what lies beneath a missing disk.
+func leftItsDisk(was, now cluster.GrantNode) bool {
+	return len(now.MountPoint) < len(was.MountPoint) || now.MountPoint == was.MountPoint && now.MountRoot != was.MountRoot
 }
 
 func checkRemoval(r store.Reader, g cluster.Grant, node string) error {

@@ -49,3 +49,13 @@ func checkRepositories(r store.Reader, g cluster.Grant) error {
 	}
 	return nil
 }
+
+// RepositoryPaths returns the directories that are repositories, for [Check].
+func RepositoryPaths(r store.Reader) (paths []string) {
+	for repository := range state.Repositories.All(r) {
+		if strings.HasPrefix(repository.Address, "/") {
+			paths = append(paths, repository.Address)
+		}
+	}
+	return paths
+}

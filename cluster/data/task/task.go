@@ -41,6 +41,7 @@ type Request struct {
 
 	// CheckGrant succeeds if the node can give the resource to containers.
 	CheckGrant *cluster.HostResource `json:"check_grant,omitempty"`
+	Reserved   []string              `json:"reserved,omitempty"` // with CheckGrant: paths that it must not overlap
 
 	Move *Move `json:"move,omitempty"`
 

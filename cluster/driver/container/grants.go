@@ -24,16 +24,16 @@ import (
 var _ driver.GrantChecker = (*Driver)(nil)
 
 // CheckGrant implements driver.GrantChecker.
-func (d *Driver) CheckGrant(ctx context.Context, r cluster.HostResource) (found cluster.GrantNode, err error) {
+func (d *Driver) CheckGrant(ctx context.Context, r cluster.HostResource, reserved ...string) (found cluster.GrantNode, err error) {
 	if err := r.Validate(); err != nil {
 		return found, err
 	}
 	if r.Directory != "" {
-		reserved, err := d.reservedPaths(ctx)
+		own, err := d.reservedPaths(ctx)
 		if err != nil {
 			return found, err
 		}
-		return grant.CheckDirectory(ctx, r, reserved)
+		return grant.CheckDirectory(ctx, r, slices.Concat(own, reserved))
 	}
 	info, err := d.info(ctx)
 	switch version := d.engine().ClientVersion(); {

@@ -21,7 +21,7 @@ func (n *node) grant(t testing.TB, name string, r cluster.HostResource) driver.G
 	t.Helper()
 	found, err := n.driver.CheckGrant(t.Context(), r)
 	require.NoError(t, err)
-	return driver.Grant{Name: name, Resource: r, MountPoint: found.MountPoint}
+	return driver.Grant{Name: name, Resource: r, MountPoint: found.MountPoint, MountRoot: found.MountRoot}
 }
 
 // wantWaiting checks that neither step of a stopped container's start proceeds.
@@ -75,6 +75,9 @@ func TestHostMounts(t *testing.T) {
 	if left, err := os.ReadDir(point); err != nil || len(left) > 0 {
 		t.Errorf("beneath the missing disk: %v, %v", left, err)
 	}
+	require.NoError(t, unix.Mount(t.TempDir(), point, "", unix.MS_BIND, ""))
+	c.wantWaiting("another directory")
+	require.NoError(t, unix.Unmount(point, 0))
 	mount()
 	c.start().delete()
 	if text, err := os.ReadFile(filepath.Join(disk, "app/db/a")); string(text) != "film\n" {

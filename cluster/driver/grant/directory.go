@@ -24,11 +24,14 @@ import (
 func Open(ctx context.Context, g driver.Grant, reserved []string, derive func(root *os.File) (*os.File, error)) (*os.File, error) {
 	directory := g.Resource.Directory
 	file, err := bounded(ctx, directory, func() (*os.File, error) {
-		root, _, err := open(directory, []string{cmp.Or(g.MountPoint, "/")}, reserved)
+		root, mounts, err := open(directory, []string{cmp.Or(g.MountPoint, "/")}, reserved)
 		if err != nil {
 			return nil, Waiting(g.Name, err)
 		}
 		defer root.Close()
+		if now := mounts.holder(directory); g.MountRoot != "" && now.Mountpoint == g.MountPoint && now.Root != g.MountRoot {
+			return nil, Waiting(g.Name, fmt.Errorf("another directory than the granted one is mounted at %q; unmount that, mount its disk, and mount it again", g.MountPoint))
+		}
 		return derive(root)
 	}, func(late *os.File) { late.Close() })
 	if errors.Is(err, errSilent) {
@@ -40,7 +43,8 @@ func Open(ctx context.Context, g driver.Grant, reserved []string, derive func(ro
 // CheckDirectory describes a directory that is about to be granted.
 func CheckDirectory(ctx context.Context, r cluster.HostResource, reserved []string) (cluster.GrantNode, error) {
 	fstab, _ := os.ReadFile("/etc/fstab") // a machine need not have one
-	found, err := bounded(ctx, r.Directory, func() (cluster.GrantNode, error) {
+	// It has its own turns, because a reserved path that hangs must not hold up starts.
+	found, err := bounded(ctx, "check "+r.Directory, func() (cluster.GrantNode, error) {
 		return describe(r, fstabMountPoints(string(fstab)), reserved)
 	}, func(cluster.GrantNode) {})
 	if errors.Is(err, errSilent) {
@@ -60,6 +64,9 @@ func describe(r cluster.HostResource, mountPoints, reserved []string) (found clu
 	defer root.Close()
 	holder := mounts.holder(r.Directory)
 	found.MountPoint, found.Identity = holder.Mountpoint, mounts.identity(r.Directory)
+	if holder.Mountpoint != "/" { // the root may boot from another snapshot
+		found.MountRoot = holder.Root
+	}
 	warn := func(format string, args ...any) {
 		found.Warnings = append(found.Warnings, fmt.Sprintf(format, args...))
 	}

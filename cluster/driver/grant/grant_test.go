@@ -21,7 +21,8 @@ func TestMountTable(t *testing.T) {
 	all, err := mountinfo.GetMountsFromReader(strings.NewReader(`21 20 0:31 / /mnt/idle rw - autofs systemd-1 rw
 20 1 0:30 /@ / rw - btrfs /dev/sda rw
 22 20 0:32 / /mnt/nas rw - autofs systemd-1 rw
-23 22 0:33 / /mnt/nas rw - nfs4 nas:/ rw
+23 22 0:33 / /mnt/nas rw - nfs4 nas:/blue rw
+29 20 0:33 / /mnt/red rw - nfs4 nas:/red rw
 24 20 8:16 / /srv/hidden rw - ext4 /dev/sdb rw
 25 20 8:32 / /srv rw - ext4 /dev/sdc rw
 26 20 8:32 /films /films rw - ext4 /dev/sdc rw
@@ -35,8 +36,10 @@ func TestMountTable(t *testing.T) {
 			t.Errorf("%s: want mounted to be %t", point, want)
 		}
 	}
-	if got := mounts.identity("/films/new"); got != "/srv/films/new" {
-		t.Errorf("a bind mount has the identity %s", got)
+	for directory, want := range map[string]string{"/films/new": "/srv/films/new", "/mnt/red": "/mnt/red"} {
+		if got := mounts.identity(directory); got != want {
+			t.Errorf("%s has the identity %s", directory, got)
+		}
 	}
 	for directory, allowed := range map[string]bool{
 		"/mnt/pool/media": true, "/mnt/pool": false, "/mnt/pool/@/etc/ssh": false, "/mnt/proc": false,

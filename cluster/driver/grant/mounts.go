@@ -52,7 +52,14 @@ type location struct {
 	path   string
 }
 
-func rootOf(m *mountinfo.Info) location { return location{[2]int{m.Major, m.Minor}, m.Root} }
+func rootOf(m *mountinfo.Info) location {
+	root := m.Root
+	// NFS reports every root as /, and has the server's path in the source.
+	if _, export, found := strings.Cut(m.Source, ":/"); found && strings.HasPrefix(m.FSType, "nfs") {
+		root = path.Join("/", export)
+	}
+	return location{[2]int{m.Major, m.Minor}, root}
+}
 
 func (l location) contains(other location) bool {
 	return l.device == other.device && within(other.path, l.path)
@@ -60,7 +67,7 @@ func (l location) contains(other location) bool {
 
 func (t mountTable) locate(name string) location {
 	holder := t.holder(name)
-	return location{rootOf(holder).device, path.Join(holder.Root, strings.TrimPrefix(name, holder.Mountpoint))}
+	return location{rootOf(holder).device, path.Join(rootOf(holder).path, strings.TrimPrefix(name, holder.Mountpoint))}
 }
 
 // identity returns a directory's path through the first of the widest mounts that contain it.
@@ -68,14 +75,14 @@ func (t mountTable) identity(directory string) string {
 	at := t.locate(directory)
 	var widest *mountinfo.Info
 	for _, m := range t {
-		if rootOf(m).contains(at) && (widest == nil || len(m.Root) < len(widest.Root)) {
+		if rootOf(m).contains(at) && (widest == nil || len(rootOf(m).path) < len(rootOf(widest).path)) {
 			widest = m
 		}
 	}
 	if widest == nil {
 		return directory
 	}
-	return path.Join(widest.Mountpoint, strings.TrimPrefix(at.path, widest.Root))
+	return path.Join(widest.Mountpoint, strings.TrimPrefix(at.path, rootOf(widest).path))
 }
 
 // fstabMountPoints returns the mount points in the text of fstab(5).

@@ -26,7 +26,7 @@ type HostMount struct {
 // Source is the path from which an instance mounts it. The path depends on every field.
 func (m HostMount) Source(instance string) string {
 	g := m.Grant
-	return source(instance, fmt.Sprintf("grant %q %q %t %q %q %t", g.Name, g.Resource.Directory, g.Resource.Writable, g.MountPoint, m.Subpath, m.ReadOnly))
+	return source(instance, fmt.Sprintf("grant %q %q %t %q %q %q %t", g.Name, g.Resource.Directory, g.Resource.Writable, g.MountPoint, g.MountRoot, m.Subpath, m.ReadOnly))
 }
 
 // Prepare checks that it can be staged, and creates the subpath of a writable mount. The grant must
