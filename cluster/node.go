@@ -55,6 +55,8 @@ type Node struct {
 	Storages []Storage `json:"storages,omitempty"`
 	// why it does not reach a configured storage: one sentence for the operator
 	Unreached string `json:"unreached,omitempty"`
+	// why no VM can boot on it, although it runs that kind
+	BootProblem string `json:"boot_problem,omitempty"`
 	// all of its machine, which tenants must not reach
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 	Mesh      MeshStatus   `json:"mesh,omitzero"`

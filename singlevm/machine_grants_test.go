@@ -273,6 +273,10 @@ func TestMachineGrantedGPU(t *testing.T) {
 	h.prints("model", injected, "variable library 4")
 	h.passed("the GPU")
 
+	h.compose("stop", "model")
+	h.shell("mv /tmp/libexample.so /tmp/libexample.so.2") // as an update of the driver does
+	h.refuses(h.arguments("up", "model"), "generate its CDI file again")
+
 	h.tenant = "green"
 	h.refuses(h.arguments("up"), "GPU needs a grant")
 	h.compose("up", "plain")

@@ -13,7 +13,7 @@ import (
 func init() {
 	sampleRows = append(sampleRows, func(tx store.Tx, _ string) (err error) {
 		for _, n := range slices.Collect(state.Nodes.All(tx)) {
-			n.Architecture = cluster.AMD64
+			n.Architecture, n.BootProblem = cluster.AMD64, "KVM lacks avx2"
 			err = errors.Join(err, state.Nodes.Put(tx, n))
 		}
 		for _, image := range slices.Collect(state.Images.All(tx)) {

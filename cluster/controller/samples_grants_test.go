@@ -18,7 +18,7 @@ func init() {
 			w.Spec.Devices = []cluster.Device{{Grant: "video", Subpath: "card1", Target: "/dev/dri/card0", ReadOnly: true}}
 			err = errors.Join(err, state.Workloads.Put(tx, w))
 		}
-		nodes := []cluster.GrantNode{{Node: "77777777-7777-4777-8777-777777777777", MountPoint: "/mnt", Identity: "/mnt/media", Warnings: []string{"none"}}}
+		nodes := []cluster.GrantNode{{Node: "77777777-7777-4777-8777-777777777777", MountPoint: "/mnt", MountRoot: "/", Identity: "/mnt/media", Warnings: []string{"none"}}}
 		media := cluster.Grant{
 			ID: "23232323-2323-4323-8323-232323232301", Tenant: tenant, Name: "media", Shared: true, Nodes: nodes, Created: time.Now().UTC(),
 			HostResource: cluster.HostResource{Directory: "/mnt/media", Writable: true},

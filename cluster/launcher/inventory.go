@@ -118,6 +118,9 @@ func (l *Launcher) status() (cluster.NodeState, payload.NodeStatus) {
 		Storages: l.reach.shared, Unreached: l.reach.unreached, Addresses: condition.Addresses,
 		ShortOfSpace: l.space.Short() || l.observed.disk.Cause != "", Faults: l.faults(),
 	}
+	if machines, able := l.drivers[cluster.KindVM].(interface{ BootProblem() string }); able {
+		status.BootProblem = bounded(machines.BootProblem())
+	}
 	if facts.Underlay.IsValid() {
 		status.Underlay = append(status.Underlay, facts.Underlay)
 	}

@@ -63,6 +63,8 @@ type NodeStatus struct {
 	Storages []cluster.Storage `cbor:"20,keyasint,omitempty"`
 	// why it does not reach a configured storage: one sentence for the operator
 	Unreached string `cbor:"21,keyasint,omitempty"`
+	// see cluster.Node
+	BootProblem string `cbor:"190,keyasint,omitempty"`
 	// all of its machine; empty while it does not know them
 	Addresses []netip.Addr `cbor:"40,keyasint,omitempty"`
 	// a disk is short of space or has a fault, so other nodes are preferred

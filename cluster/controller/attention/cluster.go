@@ -52,6 +52,8 @@ func Node(n cluster.Node, disk cluster.Amount) *cluster.Concern {
 	case n.Mesh.Problem != "" && n.Mesh.Encryption == "": // otherwise it is impaired, or delays the encryption
 		return about(cluster.Warning, cluster.CauseImpaired, "the node cannot set its public address or filter its ports", n.Mesh.Problem,
 			"Remove the cause; it then recovers by itself")
+	case n.BootProblem != "":
+		return about(cluster.Warning, cluster.CauseImpaired, "the node cannot start VMs", n.BootProblem, "Choose a CPU model that all nodes can provide")
 	case n.Unreached != "":
 		return about(cluster.Warning, cluster.CauseStorage, "the node cannot reach its storage", n.Unreached, "Check its connection to Ceph")
 	case disk.AvailableMiB >= 0 && disk.AvailableMiB*10 < disk.TotalMiB:

@@ -247,6 +247,7 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 			n.Labels, n.Features = cluster.BoundedLabels(status.Labels), status.Features
 			n.Reason, n.Impaired = state.Clip(status.Reason), status.Impaired
 			n.Storages, n.Unreached = status.Storages, state.Clip(status.Unreached)
+			n.BootProblem = state.Clip(status.BootProblem)
 			n.Architecture = cluster.Architecture(state.Clip(string(status.Architecture)))
 			n.Mesh = status.Mesh
 			n.Mesh.Key, n.Mesh.Problem = state.Clip(n.Mesh.Key), state.Clip(n.Mesh.Problem)
@@ -275,7 +276,7 @@ func arrivalEvent(before, n cluster.Node) cluster.Event {
 func sameNode(a, b cluster.Node) bool {
 	return a.State == b.State && a.Reason == b.Reason && a.Impaired == b.Impaired && slices.Equal(a.Features, b.Features) && slices.Equal(a.Addresses, b.Addresses) &&
 		a.Architecture == b.Architecture && a.Mesh == b.Mesh && a.Unreached == b.Unreached && slices.Equal(a.Storages, b.Storages) && a.Hostname == b.Hostname && a.Version == b.Version && a.Capacity == b.Capacity &&
-		slices.Equal(a.Roles, b.Roles) && slices.Equal(a.Kinds, b.Kinds) && slices.Equal(a.Underlay, b.Underlay) && maps.Equal(a.Labels, b.Labels)
+		a.BootProblem == b.BootProblem && slices.Equal(a.Roles, b.Roles) && slices.Equal(a.Kinds, b.Kinds) && slices.Equal(a.Underlay, b.Underlay) && maps.Equal(a.Labels, b.Labels)
 }
 
 // nodeLeft records that a node has disconnected.

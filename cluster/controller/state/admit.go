@@ -137,7 +137,8 @@ func (t Template) permitted(r store.Reader) (cluster.Tenant, error) {
 	}
 	workload := WorkloadName(r, t.Instance.Workload)
 	if t.Instance.Spec.Privileged && !tenant.Permissions.PrivilegedContainers {
-		return tenant, fmt.Errorf("workload %q: %w: tenant %s may not run privileged instances; an operator can allow it",
+		return tenant, fmt.Errorf("workload %q: %w: tenant %s may not run privileged instances; remove privileged, which granted devices do not need, "+
+			"or an operator can allow it, which makes the tenant root on the nodes",
 			workload, cluster.ErrPermission, tenant.Name)
 	}
 	if extra := t.Instance.Spec.Capabilities.Privileged(); len(extra) > 0 && !tenant.Permissions.PrivilegedContainers {

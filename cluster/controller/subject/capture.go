@@ -193,7 +193,7 @@ func ChooseNode(r store.Reader, feature cluster.Feature, volumes []cluster.Volum
 		suits := slices.Contains(n.Roles, cluster.Compute) && slices.Contains(n.Features, feature) && state.Handles(n, volumes...)
 		for _, i := range instances {
 			suits = suits && state.Meets(n, i.Spec) && state.ArchitectureOf(r, i).Allows(n.Architecture) && !state.Crowded(r, i, n.ID) &&
-				state.LackingGrant(r, i.Tenant, state.GrantsOfGroup(r, i), n.ID) == ""
+				state.LackingGrant(r, i.Tenant, state.GrantsOfGroup(r, i), n.ID) == "" && (i.Kind != cluster.KindVM || n.BootProblem == "")
 		}
 		if !suits || n.State == cluster.NodeMissing || n.Evacuated && !ceph {
 			continue

@@ -231,6 +231,24 @@ func missingDevice(err error) error {
 	if found == nil {
 		return nil
 	}
-	err = fmt.Errorf("%w: waiting for a granted device (%s); plug it in, load its driver, or generate its CDI file again", cluster.ErrUnavailable, found[1])
+	return awaitDevice(found[1])
+}
+
+// missingSource matches runc's error about a mount or a hook whose file is not on the node.
+var missingSource = lazyregexp.New(`(?:mount request|error mounting|error running .*hook).* (/\S+): no such file or directory`)
+
+// staleCDIFile rewords the error of a start after the update of a GPU's driver, whose libraries have
+// new names; nil for any other error.
+func staleCDIFile(found container.InspectResponse, err error) error {
+	file := missingSource.FindStringSubmatch(err.Error())
+	if len(found.HostConfig.DeviceRequests) == 0 || file == nil || explainStart(err) != nil ||
+		slices.ContainsFunc(found.HostConfig.Mounts, func(m mount.Mount) bool { return strings.Contains(err.Error(), m.Source) }) {
+		return nil
+	}
+	return awaitDevice("the node lacks " + file[1])
+}
+
+func awaitDevice(problem string) error {
+	err := fmt.Errorf("%w: waiting for a granted device (%s); plug it in, load its driver, or generate its CDI file again", cluster.ErrUnavailable, problem)
 	return cluster.WithCause(err, cluster.CauseGrant)
 }

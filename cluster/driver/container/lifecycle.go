@@ -100,6 +100,9 @@ func (d *Driver) start(ctx context.Context, id string) error {
 	if found.State.Running || found.State.Paused {
 		return err
 	}
+	if stale := staleCDIFile(found, err); stale != nil {
+		return stale
+	}
 	was, ending := d.endOrphan(ctx, found.ID)
 	if !was || ending != nil {
 		return errors.Join(err, ending)

@@ -125,6 +125,16 @@ func (d *Driver) checkBoot(ctx context.Context) (err error) {
 	return err
 }
 
+// BootProblem is the result of the latest checkBoot, or "". It does not block.
+func (d *Driver) BootProblem() string {
+	if known := d.offer.Load(); known != nil {
+		if err := d.canBoot(*known); err != nil {
+			return strings.TrimPrefix(err.Error(), cluster.ErrNoCapacity.Error()+": ")
+		}
+	}
+	return ""
+}
+
 // canBoot refuses a node that cannot provide the configured model. The class of the error makes the
 // controller try another node.
 func (d *Driver) canBoot(o offer) error {

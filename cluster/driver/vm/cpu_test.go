@@ -173,6 +173,9 @@ func TestUnusableCPUModel(t *testing.T) {
 				t.Errorf("%s: %v, want %q", model, err, words)
 			}
 		}
+		if problem := node.BootProblem(); !strings.Contains(problem, words) {
+			t.Errorf("%s: the node reports %q", model, problem)
+		}
 		if err := node.CheckCPUModel(t.Context()); (err == nil) != (model == "x86-64-v4") {
 			t.Errorf("the check of the name %s: %v", model, err)
 		}

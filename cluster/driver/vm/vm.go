@@ -119,7 +119,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	var monitoring sync.WaitGroup
 	defer monitoring.Wait()
 	monitoring.Go(func() { d.attend(ctx) }) // first, because a killed launcher may have left a guest paused
-	if Emulated() {                         // the trial would take a processor from the starting daemons for ten seconds
+	if Emulated() && !d.hasModel() {        // the trial would take a processor from the starting daemons for ten seconds
 		d.Logger.Info("KVM is tested when the first virtual machine starts")
 	} else if chosen, err := d.choose(ctx); err != nil {
 		d.Logger.Warn("virtual machines cannot run", "error", err)

@@ -40,6 +40,10 @@ func (m *Move) Obstacle(stored cluster.Node) string {
 		if refusedBy := c.test(); refusedBy >= 0 {
 			return filters[refusedBy].words
 		}
+		// The scheduler has no such filter, because the node's own refusal names the remedy.
+		if request.Kind == cluster.KindVM && stored.BootProblem != "" {
+			return "unable to provide the cluster's CPU model"
+		}
 		sum = sum.Add(request.Resources)
 	}
 	if !sum.Fits(m.Overcommit.Of(stored.Capacity)) {

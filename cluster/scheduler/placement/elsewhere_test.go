@@ -23,3 +23,16 @@ func TestMoveLooksUpAHostNameOnce(t *testing.T) {
 		t.Errorf("%d passes over all nodes, want 1", passes)
 	}
 }
+
+func TestOnlyVMsAvoidANodeWithoutTheCPUModel(t *testing.T) {
+	n := cluster.Node{
+		State: cluster.NodeReady, Roles: []cluster.NodeRole{cluster.Compute}, Kinds: []cluster.Kind{cluster.KindVM, cluster.KindContainer},
+		BootProblem: "KVM lacks avx2",
+	}
+	for _, kind := range n.Kinds {
+		move := placement.Move{Requests: []payload.PlacementRequest{{Kind: kind, Role: cluster.Compute}}}
+		if why := move.Obstacle(n); (why != "") != (kind == cluster.KindVM) {
+			t.Errorf("%s: %q", kind, why)
+		}
+	}
+}
