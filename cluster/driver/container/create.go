@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"time"
 
@@ -87,6 +88,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	host.Sysctls = namespaceSysctls(instance.Spec, d.engine().ClientVersion())
 	host.Mounts = append(ready.mounts, configurationMounts(instance)...)
 	host.Tmpfs, host.Ulimits = tmpfsOptions(ready.tmpfs, instance.Spec.Requirements), limits
+	maps.Copy(host.Tmpfs, nestedCovers(instance))
 	host.Devices, host.DeviceRequests = devicesOf(instance)
 	release, err := stage(ctx, instance.ID, instance.Volumes, hostMounts(instance))
 	if err != nil {
@@ -198,7 +200,7 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, progress f
 	reranked := found.HostConfig.MemoryReservation != wanted.MemoryReservation || found.HostConfig.CPUShares != wanted.CPUShares ||
 		recent && reserved != strconv.FormatInt(wanted.MemoryReservation, 10)
 	if !usable || resized || reranked || isOldRoot(found.Config.Labels[labelRoot], instance) ||
-		!sameVolumes(found, instance) || !sameConfiguration(found, instance) || !sameDevices(found, instance) {
+		!sameVolumes(found, instance) || !sameConfiguration(found, instance) || !sameDevices(found, instance) || !hasCovers(found, instance) {
 		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}

@@ -140,12 +140,14 @@ func (d *Driver) findGranted(ctx context.Context, instance driver.Instance, prog
 	if err != nil {
 		return err
 	}
+	found, known, err := d.inspect(ctx, instance.ID)
 	progress("volume", "opening its host directories") // this step delays no other start
 	// A writable mount may create the subpath of a read-only one.
 	for _, readOnly := range []bool{false, true} {
 		for _, m := range mounts {
 			if m.ReadOnly == readOnly && err == nil {
-				err = m.Prepare(ctx, reserved)
+				// What a container has mounted before is never replaced by an empty directory.
+				err = m.Prepare(ctx, reserved, !known || !hasSource(found, m.Source(instance.ID)))
 			}
 		}
 	}
@@ -185,6 +187,42 @@ func hostBinds(instance driver.Instance) (all []mount.Mount) {
 		})
 	}
 	return all
+}
+
+// coverOptions are those of an empty, read-only tmpfs.
+const coverOptions = "ro,size=4096"
+
+// nestedCovers returns a tmpfs for each file system that is nested in a writable host mount, unless
+// the workload mounts something there. A file that is written beneath it would be hidden on the node.
+func nestedCovers(instance driver.Instance) map[string]string {
+	covers := map[string]string{}
+	for _, m := range instance.Spec.HostMounts {
+		if m.ReadOnly {
+			continue
+		}
+		for _, inside := range grant.NestedMounts(filepath.Join(grantOf(instance, m.Grant).Resource.Directory, m.Subpath)) {
+			target := filepath.Join(m.Target, inside)
+			claims := func(other string) bool {
+				return len(other) > len(m.Target) && (strings.HasPrefix(other+"/", target+"/") || strings.HasPrefix(target, other+"/"))
+			}
+			if !slices.ContainsFunc(append(binds(instance), configurationMounts(instance)...), func(o mount.Mount) bool { return claims(o.Target) }) &&
+				!slices.ContainsFunc(instance.Spec.Tmpfs, func(t cluster.Tmpfs) bool { return claims(t.Target) }) {
+				covers[target] = coverOptions
+			}
+		}
+	}
+	return covers
+}
+
+// hasCovers reports whether a container has the covers that it needs now. It keeps further ones,
+// whose disks may only be missing.
+func hasCovers(found container.InspectResponse, instance driver.Instance) bool {
+	for target := range nestedCovers(instance) {
+		if found.HostConfig.Tmpfs[target] != coverOptions {
+			return false
+		}
+	}
+	return true
 }
 
 // isHostMount tells host mounts from the subpaths of volumes, which are recursive.

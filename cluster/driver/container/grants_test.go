@@ -67,7 +67,11 @@ func TestHostMounts(t *testing.T) {
 		t.Errorf("a copy into it: %v", err)
 	}
 	// A volume inside it gets no copy of its files, and accepts copies.
+	nested := filepath.Join(point, "app/nested")
+	require.NoError(t, errors.Join(os.Mkdir(nested, 0o755), unix.Mount("tmpfs", nested, "tmpfs", 0, "")))
 	c.with(emptyVolume(t, "/srv/db")).want("ls /srv/db", "seed")
+	c.want("touch /srv/nested/hidden 2>/dev/null || echo refused", "refused")
+	require.NoError(t, unix.Unmount(nested, 0))
 	require.NoError(t, copyIn("/srv/db"))
 
 	require.NoError(t, errors.Join(n.driver.Stop(t.Context(), c.instance.ID, 0), unix.Unmount(point, 0)))
@@ -79,6 +83,9 @@ func TestHostMounts(t *testing.T) {
 	c.wantWaiting("another directory")
 	require.NoError(t, unix.Unmount(point, 0))
 	mount()
+	require.NoError(t, os.Rename(disk+"/app", disk+"/aside"))
+	c.wantWaiting("no longer exists")
+	require.NoError(t, os.Rename(disk+"/aside", disk+"/app"))
 	c.start().delete()
 	if text, err := os.ReadFile(filepath.Join(disk, "app/db/a")); string(text) != "film\n" {
 		t.Errorf("after the deletion: %q, %v", text, err)

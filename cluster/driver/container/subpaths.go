@@ -51,21 +51,22 @@ func subpathsLabel(instance driver.Instance) string {
 func stageSubpaths(ctx context.Context, id string, found container.InspectResponse) (release func(), err error) {
 	var records []subpathRecord
 	_ = json.Unmarshal([]byte(found.Config.Labels[labelSubpaths]), &records) // usually there is none
-	isMounted := func(source string) bool {
-		return slices.ContainsFunc(found.HostConfig.Mounts, func(m mount.Mount) bool { return m.Source == source })
-	}
 	var volumes []driver.Volume
 	var hosts []subpath.HostMount
 	for _, r := range records {
 		v := driver.Volume{Name: r.Volume, Place: storage.Place{Directory: r.Directory}, Subpath: r.Subpath}
 		switch {
-		case r.Host == nil && isMounted(subpath.Source(id, v)):
+		case r.Host == nil && hasSource(found, subpath.Source(id, v)):
 			volumes = append(volumes, v)
-		case r.Host != nil && isMounted(r.Host.Source(id)):
+		case r.Host != nil && hasSource(found, r.Host.Source(id)):
 			hosts = append(hosts, *r.Host)
 		}
 	}
 	return stage(ctx, id, volumes, hosts)
+}
+
+func hasSource(found container.InspectResponse, source string) bool {
+	return slices.ContainsFunc(found.HostConfig.Mounts, func(m mount.Mount) bool { return m.Source == source })
 }
 
 // stage makes the sources of volumes and host mounts exist until release is called.

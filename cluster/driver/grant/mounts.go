@@ -95,3 +95,16 @@ func fstabMountPoints(text string) (all []string) {
 	}
 	return all
 }
+
+// NestedMounts returns the relative paths of the file systems that are mounted in a directory. It
+// omits bind mounts, which may be files, and the snapshots that ZFS mounts on demand.
+func NestedMounts(directory string) (paths []string) {
+	all, _ := mountinfo.GetMounts(nil) // Open reports a failure
+	holder := mountTable(all).holder(directory)
+	for _, m := range all {
+		if inside, found := strings.CutPrefix(m.Mountpoint, directory+"/"); found && m.Parent == holder.ID && m.Root == "/" && !strings.Contains(m.Mountpoint, "/.zfs/") {
+			paths = append(paths, inside)
+		}
+	}
+	return paths
+}

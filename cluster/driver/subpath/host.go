@@ -29,10 +29,10 @@ func (m HostMount) Source(instance string) string {
 	return source(instance, fmt.Sprintf("grant %q %q %t %q %q %q %t", g.Name, g.Resource.Directory, g.Resource.Writable, g.MountPoint, g.MountRoot, m.Subpath, m.ReadOnly))
 }
 
-// Prepare checks that it can be staged, and creates the subpath of a writable mount. The grant must
-// not overlap the reserved paths.
-func (m HostMount) Prepare(ctx context.Context, reserved []string) error {
-	file, err := grant.Open(ctx, m.Grant, reserved, m.open)
+// Prepare checks that it can be staged. With create, it creates the subpath of a writable mount.
+// The grant must not overlap the reserved paths.
+func (m HostMount) Prepare(ctx context.Context, reserved []string, create bool) error {
+	file, err := grant.Open(ctx, m.Grant, reserved, func(root *os.File) (*os.File, error) { return m.open(root, create) })
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (m HostMount) writable() bool { return m.Grant.Resource.Writable && !m.Read
 // clone returns a detached bind mount without nested mounts. It has its flags before it is
 // attached, because a later change would not propagate to other mount namespaces.
 func (m HostMount) clone(root *os.File) (*os.File, error) {
-	file, err := m.open(root)
+	file, err := m.open(root, false)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (m HostMount) clone(root *os.File) (*os.File, error) {
 }
 
 // open returns an O_PATH descriptor of the subpath. New directories get their parent's owner.
-func (m HostMount) open(root *os.File) (*os.File, error) {
+func (m HostMount) open(root *os.File, create bool) (*os.File, error) {
 	t, name := tree{root, unix.RESOLVE_NO_XDEV}, cmp.Or(m.Subpath, ".")
 	full := filepath.Join(m.Grant.Resource.Directory, name)
 	file, err := t.open(name)
@@ -96,6 +96,8 @@ func (m HostMount) open(root *os.File) (*os.File, error) {
 			return nil, fmt.Errorf("%w: %q is on another file system than grant %s; ask an operator for a grant of that one", cluster.ErrInvalid, full, m.Grant.Name)
 		}
 	case !errors.Is(err, unix.ENOENT):
+	case !create:
+		return nil, grant.Waiting(m.Grant.Name, fmt.Errorf("%q no longer exists; put it back, or create it again on the node", full))
 	case m.writable():
 		file, err = t.openOrMake(name, nil)
 	case m.Grant.Resource.Writable: // another of the tenant's containers may be about to create it

@@ -32,7 +32,7 @@ func TestHostMountStaysInItsGrant(t *testing.T) {
 		hostMount("up/new", true, false):     "leaves the grant",
 		hostMount("nested/new", true, false): "another file system",
 	} {
-		if got := fmt.Sprint(m.Prepare(t.Context(), nil)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(m.Prepare(t.Context(), nil, true)); !strings.Contains(got, want) {
 			t.Errorf("%+v: got %s, want %s", m, got, want)
 		}
 	}
