@@ -27,9 +27,12 @@ func Probe(ctx context.Context, run task.Runner, r store.Reader, tenant string, 
 			return state.Conflictf("grant %s is not available: %v", name, err)
 		}
 		for k, now := range found {
-			if was, _ := g.On(now.Node); len(now.MountPoint) < len(was.MountPoint) {
+			if was, _ := g.On(now.Node); leftItsDisk(was, now) {
 				return state.Conflictf("grant %s is not available, because node %s has not mounted its disk at %q; an operator must mount it, "+
 					"or remove that node from the grant", name, state.NodeName(nodes[k]), was.MountPoint)
+			} else if now.MountPoint != was.MountPoint && now.MountRoot == "/" {
+				return state.Conflictf("grant %s is not available, because node %s has a new disk at %q; an operator records it with %s",
+					name, state.NodeName(nodes[k]), now.MountPoint, state.AddNodeCommand(r, tenant, name))
 			}
 		}
 	}

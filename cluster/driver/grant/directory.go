@@ -29,8 +29,8 @@ func Open(ctx context.Context, g driver.Grant, reserved []string, derive func(ro
 			return nil, Waiting(g.Name, err)
 		}
 		defer root.Close()
-		if now := mounts.holder(directory); g.MountRoot != "" && now.Mountpoint == g.MountPoint && now.Root != g.MountRoot {
-			return nil, Waiting(g.Name, fmt.Errorf("another directory than the granted one is mounted at %q; unmount that, mount its disk, and mount it again", g.MountPoint))
+		if err := checkMount(g, mounts.holder(directory)); err != nil {
+			return nil, Waiting(g.Name, err)
 		}
 		return derive(root)
 	}, func(late *os.File) { late.Close() })
@@ -38,6 +38,19 @@ func Open(ctx context.Context, g driver.Grant, reserved []string, derive func(ro
 		return nil, Waiting(g.Name, unreadable(directory, err))
 	}
 	return file, err
+}
+
+// checkMount compares the mount that contains a granted directory with the recorded one.
+func checkMount(g driver.Grant, now *mountinfo.Info) error {
+	switch same := now.Mountpoint == g.MountPoint; {
+	case same && g.MountRoot != "" && now.Root != g.MountRoot:
+		return fmt.Errorf("another directory than the granted one is mounted at %q; unmount that, mount its disk, and mount it again", g.MountPoint)
+	// Unless a new disk is recorded, its absence would go unnoticed. A bind mount that only adds
+	// options has another root.
+	case !same && g.MountPoint != "" && now.Root == "/":
+		return fmt.Errorf("a disk was mounted at %q after the grant was created; an operator records it with `ciao update grant %s --tenant TENANT --add-node NODE`", now.Mountpoint, g.Name)
+	}
+	return nil
 }
 
 // CheckDirectory describes a directory that is about to be granted.

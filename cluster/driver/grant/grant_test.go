@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -39,6 +40,11 @@ func TestMountTable(t *testing.T) {
 	for directory, want := range map[string]string{"/films/new": "/srv/films/new", "/mnt/red": "/mnt/red"} {
 		if got := mounts.identity(directory); got != want {
 			t.Errorf("%s has the identity %s", directory, got)
+		}
+	}
+	for directory, allowed := range map[string]bool{"/srv/new": false, "/films": true} {
+		if err := checkMount(driver.Grant{MountPoint: "/"}, mounts.holder(directory)); (err == nil) != allowed {
+			t.Errorf("%s, mounted after it was granted: got %v", directory, err)
 		}
 	}
 	for directory, allowed := range map[string]bool{
