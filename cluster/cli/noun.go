@@ -111,6 +111,7 @@ var sharedLines = []struct{ verb, nouns, text string }{
 	{"delete", "backup deleted-backup", "Delete backups, or erase deleted ones now"},
 	{"delete", "channel login ssh-key", "Delete channels, registry logins or SSH keys; no instance is affected"},
 	{"delete", "user api-key", "Delete users with all their credentials, or revoke API keys (owner)"},
+	{"delete", "workload image", "Delete workloads or images that nothing uses"},
 	{"delete", "deletion snapshot", "Erase deleted data or snapshots; this cannot be undone"},
 }
 
