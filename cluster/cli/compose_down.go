@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -43,6 +44,9 @@ that are no longer in the files.`,
 					return err
 				}
 				o.Files, o.Incidental, o.Partial, o.Uploads = m.outline(run), m.onlyName(), len(args) > 0, images != ""
+				if _, err := interruptible(ctx, func() (any, error) { return nil, supply.CompleteOutline(ctx, p.Client, o.Files) }); err != nil {
+					return err
+				}
 				if err = source.Down(ctx, p.PlanDown(selected, o)); errors.Is(err, context.Canceled) {
 					return reworded{err, "interrupted; the same command continues from here"}
 				}

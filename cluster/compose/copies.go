@@ -45,11 +45,12 @@ func (p *Project) retranslate(known existing) error {
 
 // existing is the cluster state that a translation takes into account.
 type existing struct {
-	copies  []Copy
-	grants  Grants
-	force   bool
-	settled bool // the cluster has been asked
-	offline bool // it will not be asked
+	copies    []Copy
+	grants    Grants
+	force     bool
+	settled   bool // the cluster has been asked
+	offline   bool // it will not be asked
+	unmounted bool // no mounted path is needed
 }
 
 // isNamedFor reports whether the copy's name is one that its project derives from hostName.

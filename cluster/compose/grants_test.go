@@ -2,11 +2,14 @@ package compose
 
 import (
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config/machine"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // granted reads grants of the form NAME SOURCE NODE…, in which a writable directory ends in +.
@@ -149,4 +152,45 @@ func TestWithoutKnownGrants(t *testing.T) {
 	p := withKeys(t, "devices: [/dev/dri], volumes: ['/tank/media:/m:ro']")
 	wantLines(t, outcome(t, p, p.TranslateOffline()), "[] [{dri   false}]…a guess…shown without grants")
 	wantLines(t, outcome(t, p, p.Retranslate(nil, Grants{Unsupported: true}, false)), "refused…upgrade the cluster…upgrade the cluster")
+}
+
+// hungMachine fails a test that touches a path with a certain text.
+type hungMachine struct {
+	machine.Machine
+	t    *testing.T
+	text string
+}
+
+func (m *hungMachine) touch(path string) string {
+	if strings.Contains(path, m.text) {
+		m.t.Errorf("%s was touched", path)
+	}
+	return path
+}
+
+func (m *hungMachine) Stat(path string) (fs.FileInfo, error) { return m.Machine.Stat(m.touch(path)) }
+
+func (m *hungMachine) EvalSymlinks(path string) (string, error) {
+	return m.Machine.EvalSymlinks(m.touch(path))
+}
+
+func TestGrantedAndUnneededPathsAreNotTouched(t *testing.T) {
+	options := files{"compose.yaml": `services:
+  a: {image: a, volumes: ["/tank/hung:/a", "./hung:/b"], expose: [80], labels: {traefik.enable: "true", traefik.http.routers.a.rule: 'Host("a.example.com")'}}
+  proxy: {image: traefik, profiles: [old], volumes: ["/tank/proxy:/etc/traefik:ro"]}`}.write(t)
+	m, grants := &hungMachine{machine.Local(), t, "hung"}, granted("all /tank+ nas")
+	options.Machine = m
+	p, err := Outline(t.Context(), options)
+	require.NoError(t, err)
+	m.text = "tank"
+	require.NoError(t, p.Retranslate(nil, grants, false))
+	if len(p.FolderVolumes) != 2 {
+		t.Errorf("down would find the volumes %v", p.FolderVolumes)
+	}
+	require.NoError(t, load(t, options).Retranslate(nil, grants, false))
+}
+
+func TestEmptyMountPointWithoutAGrant(t *testing.T) {
+	p := withKeys(t, "volumes: ['"+t.TempDir()+":/m:ro']")
+	wantLines(t, outcome(t, p, p.Retranslate(nil, granted(), false)), "[] [] warnings:[…is empty and has no grant…ciao create grant")
 }

@@ -55,6 +55,9 @@ func (t *translator) matchGrants(m *mount) {
 			m.Type, m.grants = mountGranted, append(m.grants, g)
 		}
 	}
+	if m.grants != nil && t.offline { // an outline names the path's earlier volume, as if it were absent here
+		m.Type, t.hostPaths[m.Source], t.targets[m.Source] = types.VolumeTypeBind, hostPath{}, m.Source
+	}
 }
 
 // keepWrittenVolumes leaves all mounts of an existing volume with it, if a service writes to it and

@@ -70,16 +70,23 @@ func Identify(ctx context.Context, options Options) (Identity, error) {
 
 // Outline is Load for commands that act on a running project. It ignores what the translation
 // refuses, such as a secret or folder that is missing here, so the result lists names and must not
-// be applied.
+// be applied. It inspects no mounted path, and lacks their volumes until [Project.Retranslate].
 func Outline(ctx context.Context, options Options) (*Project, error) {
 	r := newReader(ctx, options)
 	source, err := r.project()
 	if err != nil || source == nil {
 		return nil, cmp.Or(err, ctx.Err(), r.refusal())
 	}
-	project := translate(r.report, source, existing{offline: true})
+	return r.outline(source, existing{offline: true, unmounted: true}), ctx.Err()
+}
+
+func (r *reader) outline(from *source, known existing) *Project {
+	project := translate(r.report.fork(), from, known)
 	project.Identity = r.identity
-	return project, ctx.Err()
+	project.translate = func(known existing) (*Project, error) {
+		return r.outline(from, existing{offline: true, grants: known.grants}), nil
+	}
+	return project
 }
 
 func checkName(name string) error {

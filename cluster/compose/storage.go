@@ -170,7 +170,9 @@ func (t *translator) mountsOf(name string) []*mount {
 	taken := map[string]bool{}
 	for _, m := range all {
 		if taken[m.Target] = true; m.Type == types.VolumeTypeBind {
-			m.Source = filepath.Clean(m.Source)
+			if m.Source = filepath.Clean(m.Source); t.unmounted {
+				m.Type = mountUndecided
+			}
 		}
 	}
 	for _, from := range slices.Backward(s.VolumesFrom) {

@@ -105,8 +105,10 @@ func (r *staticReader) mounted(s types.ServiceConfig, target string) (texts []st
 		case !covers:
 		case v.Type != types.VolumeTypeBind:
 			r.unknown = "its configuration may be in a volume of " + s.Name
-		case slices.ContainsFunc(r.t.mounts[s.Name], func(m *mount) bool { return m.Target == v.Target && m.Type == mountGranted }):
+		case slices.ContainsFunc(r.t.mounts[s.Name], func(m *mount) bool { return m.Target == v.Target && m.grants != nil }):
 			r.unknown = "its configuration may be in a granted directory of " + s.Name
+		case slices.ContainsFunc(r.t.mounts[s.Name], func(m *mount) bool { return m.Target == v.Target && m.Type == mountUndecided }):
+			r.t.static.hides = true // until the next translation, so that this one refuses nothing wrongly
 		default:
 			_, err := r.t.machine.Stat(v.Source)
 			complete := err == nil && (r.t.upload == nil || r.t.upload.Omitted(v.Source) == "")

@@ -85,3 +85,16 @@ func (s *Supply) recordReplaced(ctx context.Context, volumes map[string]api.Volu
 	}
 	return nil
 }
+
+// CompleteOutline adds the volumes of mounted paths to an outline, which may be nil. It inspects no
+// granted path.
+func CompleteOutline(ctx context.Context, c *client.Client, outline *compose.Project) error {
+	if outline == nil {
+		return nil
+	}
+	grants, err := grantsFor(ctx, c, outline, nil)
+	if err != nil {
+		return err
+	}
+	return outline.Retranslate(nil, grants, false)
+}
