@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -40,16 +41,25 @@ func (s *Server) createGrant(ctx context.Context, in *creation[api.CreateGrant])
 	call.noteFlag("--writable", body.Writable)
 	call.noteFlag("--shared", body.Shared)
 	call.noteFlag(body.Source(), err == nil) // the tenant's owners read the record
+	call.noteNodes("--node", body.Nodes, err)
 	return s.grantOf(created), err
 }
 
 func (s *Server) updateGrant(ctx context.Context, in *updateGrant) (cluster.Grant, error) {
 	update, call := controller.GrantUpdate{Add: in.Body.AddNodes, Remove: in.Body.RemoveNodes, Shared: in.Body.Shared, Force: in.Body.Force}, callOf(ctx)
-	call.noteFlag("--add-node", len(update.Add) > 0)
-	call.noteFlag("--remove-node", len(update.Remove) > 0)
 	call.noteFlag("--shared", update.Shared)
 	call.noteFlag("--force", update.Force)
-	return s.config.Controller.UpdateGrant(ctx, scopeOf(ctx), in.Ref, update, in.match()...)
+	updated, err := s.config.Controller.UpdateGrant(ctx, scopeOf(ctx), in.Ref, update, in.match()...)
+	call.noteNodes("--remove-node", update.Remove, err)
+	call.noteNodes("--add-node", update.Add, err)
+	return updated, err
+}
+
+// noteNodes adds a flag to the audit record. It names the nodes only after a success, because the
+// tenant's owners read the record.
+func (c *call) noteNodes(flag string, nodes []string, err error) {
+	c.noteFlag(flag, len(nodes) > 0)
+	c.noteFlag(strings.Join(nodes, ","), err == nil)
 }
 
 func (s *Server) grantOf(g cluster.Grant) api.Grant {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -80,16 +81,18 @@ func (s *session) undelete() *cli.Command {
 
 func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
 	var request api.Undelete
+	wait := waitFlags{timeout: 5 * time.Minute}
 	word := n.Singular()
 	return s.output.For(&cli.Command{
 		Name: word, Aliases: []string{n.Plural}, ArgsUsage: strings.ToUpper(word) + "…", Usage: "Bring back deleted " + n.Plural + " with their data",
 		UsageText:    "  ciao undelete " + word + " " + n.example,
 		Description:  "It takes the newest deletion of each name, or an id from `ciao list " + n.Plural + " --deleted`,\nand returns when the data is back.",
 		BashComplete: s.completeAll(deletedOf(word)),
-		Flags: append(ignoredFlags("wait"),
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "wait", Destination: &wait.wait, Usage: "also wait until the instances with the data are ready"},
 			&cli.StringFlag{Name: "as", Destination: &request.As, Action: terminal.NotEmpty("as"), Usage: "give it this `NAME`"},
 			&cli.BoolFlag{Name: "replace", Destination: &request.Replace, Usage: "take the place of the one that has its name now"},
-		),
+		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			if request.As != "" && len(args) > 1 {
 				return terminal.Usage("--as needs a single %s", word)
@@ -102,6 +105,15 @@ func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
 				}
 				if err != nil || result.ID == "" {
 					return result, err
+				}
+				if wait.wait && result.Restore != "" {
+					r, err := c.Restore(ctx, result.Restore)
+					if err == nil {
+						err = wait.resumed(ctx, c, streams, r)
+					}
+					if err != nil {
+						return result, err
+					}
 				}
 				item, err := n.Get(c, ctx, result.ID)
 				if err == nil {

@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -93,7 +94,8 @@ func TestGrantCommands(t *testing.T) {
 	c.run("delete service tv --wait")
 	c.run("delete grant media --tenant blue")
 	c.run("list events", "Grant media was deleted.")
-	c.until("--admin list audit -o json", "--writable /mnt/media")
+	c.until("--admin list audit -o json", "--writable /mnt/media --node "+c.nas)
+	c.run("--admin list audit -o json", "--add-node "+c.nas)
 }
 
 func TestUpdateThatCannotGetItsGrantsStopsNothing(t *testing.T) {
@@ -165,4 +167,19 @@ services: [{name: tv, workload: tv, update: {stable: 0s, deadline: 4s}}]`), "/mn
 	c.run("show instance tv-1 -f {{.state}}/{{.generation}}", "starting/1")
 	c.run("update grant media --tenant blue --add-node NAS --force")
 	c.until("show service tv -f {{.rollout}}", "complete")
+}
+
+func TestBackupNamesDataThatIsOnlyInAGrant(t *testing.T) {
+	c := newGrantCluster(t)
+	c.run(c.apply(mediaMount) + " --wait")
+	c.run("create repository offsite " + shopBucket + " --password-file " + filepath.Join(t.TempDir(), "key") +
+		" --credentials " + file(t, "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY="+shopSecret))
+	c.run("backup --wait", "instance tv-1 writes to host mounts", "/media (grant media)")
+}
+
+func TestRemovalFromAGrantAdvisesNoImpossibleMove(t *testing.T) {
+	c := newGrantCluster(t)
+	c.run("create grant stick --tenant blue --node NAS --node OTHER --device /dev/ttyUSB0")
+	c.run(c.apply(mediaMount+", devices: [{grant: stick}]") + " --wait")
+	c.ends(4, "update grant stick --tenant blue --remove-node NAS", "no other node has all of them", "--add-node")
 }

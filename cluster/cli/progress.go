@@ -13,6 +13,8 @@ import (
 type progress struct {
 	out   io.Writer // nil is silent
 	drawn time.Time
+	log   io.Writer // for the reasons of waits that need a person
+	told  string    // the last of them
 }
 
 // redraw is how long a line stays at least, so that people can read it.
@@ -20,9 +22,9 @@ const redraw = 100 * time.Millisecond
 
 func newProgress(out io.Writer) *progress {
 	if !terminal.Interactive(out) {
-		out = nil
+		return &progress{log: out}
 	}
-	return &progress{out: out}
+	return &progress{out: out, log: out}
 }
 
 // due says whether the line may be drawn again.
@@ -53,3 +55,12 @@ func (p *progress) Show(doing string, done, total int64) {
 
 // Clear implements imageupload.Meter.
 func (p *progress) Clear() { p.end() }
+
+// announce prints a reason that needs a person once and in full, even without a terminal.
+func (p *progress) announce(subject, reason string) {
+	if reason != p.told {
+		p.end()
+		p.told = reason
+		tell(p.log, "%s: %s", subject, terminal.Printable(reason))
+	}
+}

@@ -37,6 +37,9 @@ func (w *waitFlags) longFlags() []cli.Flag {
 
 // copying shows why a copy waits, or its progress.
 func (p *progress) copying(reason string, step cluster.CopyProgress) {
+	if strings.HasPrefix(reason, "waiting for a connected ") || strings.HasPrefix(reason, "waiting ") && strings.Contains(reason, "`ciao ") {
+		p.announce("note", reason)
+	}
 	if p.out != nil {
 		p.draw("%.79s", terminal.Printable(cmp.Or(reason, nouns.ProgressText(step), "waiting")))
 	}
@@ -118,9 +121,14 @@ func (w *waitFlags) restored(ctx context.Context, c *client.Client, streams term
 	if err != nil || !w.wait {
 		return r, err
 	}
+	return r, w.resumed(ctx, c, streams, r)
+}
+
+// resumed waits for the instances of a finished restore.
+func (w *waitFlags) resumed(ctx context.Context, c *client.Client, streams terminal.Streams, r api.Restore) error {
 	starting, err := c.RestoredInstances(ctx, r)
 	if err == nil {
 		_, err = (&waitFlags{true, min(w.timeout, 5*time.Minute)}).until(ctx, c, streams, "active", starting, client.Resumed)
 	}
-	return r, cluster.Wrap(err, "the data is restored")
+	return cluster.Wrap(err, "the data is restored")
 }

@@ -104,12 +104,10 @@ type count struct {
 	*progress
 	goal   string
 	states map[string]cluster.State
-	log    io.Writer
-	told   string // the last printed reason of a wait for a grant
 }
 
 func newCount(out io.Writer, goal string, instances []api.Instance) *count {
-	c := &count{progress: newProgress(out), log: out, goal: goal, states: make(map[string]cluster.State, len(instances))}
+	c := &count{progress: newProgress(out), goal: goal, states: make(map[string]cluster.State, len(instances))}
 	for _, instance := range instances {
 		c.states[instance.ID] = instance.State
 	}
@@ -118,10 +116,8 @@ func newCount(out io.Writer, goal string, instances []api.Instance) *count {
 }
 
 func (c *count) see(instance api.Instance) {
-	if instance.State == cluster.Starting && instance.Cause == cluster.CauseGrant && instance.Reason != c.told { // it needs a person
-		c.end()
-		c.told = instance.Reason
-		tell(c.log, "%s: %s", instance.Name, terminal.Printable(instance.Reason))
+	if instance.State == cluster.Starting && instance.Cause == cluster.CauseGrant {
+		c.announce(instance.Name, instance.Reason)
 	}
 	c.states[instance.ID] = instance.State
 	if instance.Unready != "" {

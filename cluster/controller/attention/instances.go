@@ -36,7 +36,8 @@ const (
 	DataLost
 	DataRestoring
 	DataRestoreFailed
-	DataOnMissingNode // the instance itself becomes missing only after the node's grace period
+	DataOnMissingNode   // the instance itself becomes missing only after the node's grace period
+	DataRestoreUnplaced // its restore waits, and has no node
 )
 
 // Examine returns nil if an instance cannot need attention before its row or its data changes.
@@ -125,7 +126,9 @@ func (f *Finding) At(now time.Time, data Data) *Finding {
 		return &Finding{Severity: cluster.Error, Cause: cluster.CauseRestore}
 	case f == nil, now.Before(f.from), !f.until.IsZero() && now.After(f.until):
 		return nil
-	case data == DataRestoring && f.Cause != cluster.CauseMissing:
+	case data == DataRestoreUnplaced && (f.Cause == cluster.CauseNoNode || f.Cause == cluster.CauseLost):
+		return &Finding{Severity: cluster.Error, Cause: cluster.CauseNoNode}
+	case (data == DataRestoring || data == DataRestoreUnplaced) && f.Cause != cluster.CauseMissing:
 		return nil
 	case data == DataOnMissingNode && f.FailsCheck():
 		return &Finding{Severity: cluster.Error, Cause: cluster.CauseMissing}

@@ -87,10 +87,14 @@ func checkRemoval(r store.Reader, g cluster.Grant, node string) error {
 		return state.Conflictf("it is not on node %s; `ciao show grant` lists its nodes", node)
 	}
 	var users []User
+	var group []cluster.Instance
 	for i := range instancesOf(r, g) {
 		if m, moving := state.MoveOf(r, i.ID); i.Node == node || moving && m.To == node {
-			users = append(users, User{"instance", i.Name})
+			users, group = append(users, User{"instance", i.Name}), append(group, i)
 		}
+	}
+	if why := state.WhyGrantsKeep(r, group, node); why != "" {
+		return state.Conflictf("on node %s, it is used by %s, and a move is not possible yet: %s", node, list(users), why)
 	}
 	if len(users) > 0 {
 		return state.Conflictf("on node %s, it is used by %s; first move them to another of its nodes with `ciao move`", node, list(users))

@@ -90,8 +90,13 @@ func (t *targets) resolve(m cluster.Move) (string, error) {
 }
 
 // checkPins refuses a move if a requirement or a grant pins an instance, service or job to the
-// source.
+// source, or keeps it from the target that the user has named.
 func (t *targets) checkPins(m cluster.Move) error {
+	if n := state.Nodes.Peek(t.r, m.To); n != nil && !m.Chosen {
+		if why := state.WhyGrantsExclude(t.r, t.members, *n); why != "" {
+			return state.Conflictf("%s", why)
+		}
+	}
 	if why := state.WhyGrantsKeep(t.r, t.members, m.From); why != "" {
 		return state.Conflictf("%s", why)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
@@ -17,7 +18,7 @@ func TestRestoreOfAnInstanceWithGrants(t *testing.T) {
 		grantOn := func(node string) {
 			nodes := []cluster.GrantNode{{Node: node}}
 			w.must(func(tx store.Tx) error {
-				media := cluster.Grant{ID: "media", Name: "media", Tenant: tenant, Nodes: nodes}
+				media := cluster.Grant{ID: "media", Name: "media", Tenant: tenant, Created: time.Now().Add(time.Hour), Nodes: nodes}
 				stick := cluster.Grant{ID: "stick", Name: "stick", Tenant: tenant, Nodes: nodes}
 				media.Directory, media.Writable, stick.Device = "/mnt/media", true, "/dev/zigbee"
 				return errors.Join(state.Grants.Put(tx, media), state.Grants.Put(tx, stick))
@@ -25,6 +26,7 @@ func TestRestoreOfAnInstanceWithGrants(t *testing.T) {
 		}
 		w.withDatabase()
 		w.ok(w.change("db", func(i *cluster.Instance) {
+			i.Created = time.Now()
 			i.Spec.HostMounts, i.Spec.Devices = []cluster.HostMount{{Grant: "media", Target: "/media"}}, []cluster.Device{{Grant: "stick"}}
 		}))
 		w.ok(errors.Join(w.backUp("nightly", "db"), w.snapshot(snapshot.Request{Name: "second", Instance: "db"})))
@@ -40,6 +42,12 @@ func TestRestoreOfAnInstanceWithGrants(t *testing.T) {
 
 		grantOn(home) // the other node has more room
 		w.ok(w.createFrom("copy", "nightly"))
+		w.must(func(tx store.Tx) error {
+			if r, _ := state.RestoreOf(tx, w.instance("copy")); !strings.Contains(fmt.Sprint(r.Warnings), "grant media is newer") {
+				w.Errorf("the restore warns of %q", r.Warnings)
+			}
+			return nil
+		})
 		w.pass(4)
 		if i := w.instance("copy"); w.volume("copy-data").Node != home || !i.Spec.HostMounts[0].ReadOnly || len(i.Spec.Devices) > 0 {
 			w.Errorf("the copy beside its original is %+v", i)

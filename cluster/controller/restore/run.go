@@ -45,7 +45,7 @@ func (l *runner) round(ctx context.Context, workers *loop.Workers) (due time.Tim
 			// The key changes when a target is deleted, which restarts the task without it.
 			workers.Keep(fmt.Sprint(r.ID, "/", len(s.restore.Parts)), func(ctx context.Context) error { return l.run(ctx, r.ID) })
 		case next.action == wait && state.Clip(next.reason) == r.Reason:
-		case next.action == place && s.chooseNode(view) == "" && r.Reason == s.noNode():
+		case next.action == place && s.chooseNode(view) == "" && r.Reason == state.Clip(s.noNode(view)):
 		default:
 			workers.Keep(r.ID, func(ctx context.Context) error { return l.change(ctx, r.ID, advance) })
 		}

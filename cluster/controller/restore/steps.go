@@ -149,19 +149,20 @@ func homeOf(r store.Reader, i cluster.Instance) string {
 	return cmp.Or(slices.DeleteFunc(nodes, func(id string) bool { return state.NodeGone(r, id) })...)
 }
 
-func (s *situation) noNode() string {
+func (s *situation) noNode(r store.Reader) string {
 	for _, i := range s.users {
-		if names := i.Spec.Grants(); len(names) > 0 {
-			return fmt.Sprintf("waiting for a connected node that has %s, and suits the instances with the data; an operator can add one with `ciao update grant`", state.GrantsTitle(names))
+		if names := state.GrantsOfGroup(r, i); len(names) > 0 {
+			return fmt.Sprintf(state.NoRestoreNode+"node that has %s, and suits the instances with the data; an operator can add one with %s",
+				state.GrantsTitle(names), state.AddNodeCommand(r, i.Tenant, names...))
 		}
 	}
-	return fmt.Sprintf("waiting for a connected compute node that supports %s, and suits the instances with the data", state.RestoreFeature(s.restore.Source))
+	return fmt.Sprintf(state.NoRestoreNode+"compute node that supports %s, and suits the instances with the data", state.RestoreFeature(s.restore.Source))
 }
 
 func (s *situation) place(tx store.Tx) error {
 	node := s.chooseNode(tx)
 	if node == "" {
-		s.restore.Reason = s.noNode()
+		s.restore.Reason = state.Clip(s.noNode(tx))
 		return nil
 	}
 	s.restore.Node = node

@@ -106,7 +106,7 @@ func (f *Failover) check(r store.Reader, i cluster.Instance) {
 		}
 	}
 	if names := grantsOnlyOn(r, i, f.Group[0].Node); len(names) > 0 {
-		hinder(OnGrant, "%s uses %s, which no other node has", i.Name, GrantsTitle(names))
+		hinder(OnGrant, "%s", usesOnlyHere(i, names))
 	}
 	for v := range Volumes.By(r, ByInstance, i.ID) {
 		switch {

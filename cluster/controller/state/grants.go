@@ -206,13 +206,32 @@ func grantsOnlyOn(r store.Reader, i cluster.Instance, node string) []string {
 	return names
 }
 
+func usesOnlyHere(i cluster.Instance, names []string) string {
+	if len(names) > 1 {
+		return fmt.Sprintf("%s uses %s, and no other node has all of them", i.Name, GrantsTitle(names))
+	}
+	return fmt.Sprintf("%s uses %s, which no other node has", i.Name, GrantsTitle(names))
+}
+
+// WhyGrantsExclude says which grants of a group of instances a node lacks, with the remedy for an
+// operator, or returns "".
+func WhyGrantsExclude(r store.Reader, group []cluster.Instance, n cluster.Node) string {
+	for _, i := range group {
+		names := slices.DeleteFunc(i.Spec.Grants(), func(name string) bool { return LackingGrant(r, i.Tenant, []string{name}, n.ID) == "" })
+		if len(names) > 0 {
+			return fmt.Sprintf("node %s lacks %s, which %s uses; if it has the same files or device, run %s",
+				NodeName(n), GrantsTitle(names), i.Name, AddNodeCommand(r, i.Tenant, names...))
+		}
+	}
+	return ""
+}
+
 // WhyGrantsKeep says which grants keep a group of instances on a node, with the remedy for an
 // operator. It is empty if another node has them too.
 func WhyGrantsKeep(r store.Reader, group []cluster.Instance, node string) string {
 	for _, i := range group {
 		if names := grantsOnlyOn(r, i, node); len(names) > 0 {
-			return fmt.Sprintf("%s uses %s, which no other node has; if another node has the same files or device, run %s",
-				i.Name, GrantsTitle(names), AddNodeCommand(r, i.Tenant, names...))
+			return fmt.Sprintf("%s; if another node has the same files or device, run %s", usesOnlyHere(i, names), AddNodeCommand(r, i.Tenant, names...))
 		}
 	}
 	return ""

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"iter"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -47,8 +48,14 @@ func UnfinishedRestores(r store.Reader) iter.Seq[cluster.Restore] {
 	return flagged(r, Restores.Table, unfinishedRestores)
 }
 
+// NoRestoreNode begins the reason of a restore that no node suits.
+const NoRestoreNode = "waiting for a connected "
+
 // RestoreReason explains why a target of an unfinished restore is waiting.
 func RestoreReason(r cluster.Restore, noun, name string) string {
+	if strings.HasPrefix(r.Reason, NoRestoreNode) {
+		return "its restore is " + r.Reason
+	}
 	if r.State != cluster.CopyFailed {
 		return "waits until its data is restored"
 	}

@@ -25,7 +25,7 @@ func Omissions(s cluster.Subject) []string {
 // CheckGrants refuses a workload whose grants are gone, or are not on the node that has the copy.
 func (c Copy) CheckGrants(r store.Reader, spec cluster.WorkloadSpec) error {
 	if err := state.CheckGrants(r, c.Tenant, spec); err != nil {
-		return cluster.Wrap(err, "the instance in %s", c.Title)
+		return cluster.Wrap(err, "%s", c.Title)
 	}
 	name := state.LackingGrant(r, c.Tenant, spec.Grants(), c.Node)
 	switch {
@@ -63,6 +63,11 @@ func (b *builder) adaptGrants() error {
 		}
 		return taken
 	})
+	for _, name := range b.spec.Grants() {
+		if g, _ := state.GrantNamed(b.tx, b.Tenant, name); !b.old.Created.IsZero() && g.Created.After(b.old.Created) {
+			b.warn("grant %s is newer than the original instance; check that %q is what that used", name, g.Source())
+		}
+	}
 	if b.Source.Deletion == "" {
 		b.restore.Warnings = append(b.restore.Warnings, Omissions(b.Subject)...)
 	}

@@ -2,7 +2,9 @@ package survey
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/attention"
@@ -13,7 +15,21 @@ import (
 // recoveryOfVolume returns the way to get a lost volume back.
 func (s Survey) recoveryOfVolume(v cluster.Volume) cluster.NextStep {
 	c, err := subject.Backups{Store: s.Store}.OfVolume(v)
-	return attention.Recovery("volume", state.VolumeName(v), s.copiesOf(subject.VolumeTarget(v), c, err))
+	return s.afterGrants(attention.Recovery("volume", state.VolumeName(v), s.copiesOf(subject.VolumeTarget(v), c, err)), v.Users()...)
+}
+
+// afterGrants adds to the advice to roll back that no node is left with the grants of the data's
+// users.
+func (s Survey) afterGrants(next cluster.NextStep, users ...string) cluster.NextStep {
+	for _, id := range users {
+		if i, _ := state.PeekInstance(s.Store, id); strings.HasPrefix(next.Command, "ciao rollback ") && state.WhyGrantsAreAway(s.Store, i) != "" {
+			names := state.GrantsOfGroup(s.Store, i)
+			next.Advice = fmt.Sprintf("No node with %s is left, so first have an operator run %s for one with the same files or device. %s",
+				state.GrantsTitle(names), state.AddNodeCommand(s.Store, i.Tenant, names...), next.Advice)
+			break
+		}
+	}
+	return next
 }
 
 // copiesOf describes the result of choosing a backup for lost data.
@@ -55,7 +71,7 @@ func (s Survey) recoveryOfInstance(i cluster.Instance) cluster.NextStep {
 			copies.Ready = subject.IsHeld(i) && subject.CheckCanGet(s.Store, i, d) == nil
 		}
 	}
-	return attention.Recovery("instance", i.Name, copies)
+	return s.afterGrants(attention.Recovery("instance", i.Name, copies), i.ID)
 }
 
 // cordoned returns the name of a node that is connected and evacuated; otherwise "".

@@ -41,8 +41,11 @@ func (s Survey) Instance(i cluster.Instance) *cluster.Concern {
 		}
 	}
 	if c != nil && c.Cause == cluster.CauseNoNode {
-		if i.Spec.UsesGrants() {
-			c.Next.Advice = "Only the nodes of its grants can run it. Ask an operator to make one available, or to add one"
+		if restore, _ := state.RestoreOf(s.Store, i); restore.Reason != "" {
+			c.Detail = "its restore is " + restore.Reason
+		}
+		if names := state.GrantsOfGroup(s.Store, i); len(names) > 0 {
+			c.Next.Advice = "Only the nodes of its grants can run it. Ask an operator to make one available, or to add one with " + state.AddNodeCommand(s.Store, i.Tenant, names...)
 		}
 		for v := range state.Volumes.By(s.Store, state.ByInstance, i.ID) {
 			if node := s.cordoned(v.Node); v.Stays() && node != "" {
@@ -58,6 +61,8 @@ func (s Survey) dataOf(i cluster.Instance) attention.Data {
 	switch restore, waits := state.RestoreOf(s.Store, i); {
 	case waits && restore.State == cluster.CopyFailed:
 		return attention.DataRestoreFailed
+	case waits && restore.Node == "" && restore.Reason != "":
+		return attention.DataRestoreUnplaced
 	case waits:
 		return attention.DataRestoring
 	case (i.Probe.Fails() || i.Check.Fails()) && s.isMissing(i.Node):
