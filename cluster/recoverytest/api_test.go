@@ -135,5 +135,5 @@ func (f *front) load(text string) (*compose.Project, error) {
 		f.files[text] = loaded
 	}
 	files := *f.files[text]
-	return &files, files.Retranslate(nil, false) // up edits its files
+	return &files, files.Retranslate(nil, compose.Grants{}, false) // up edits its files
 }

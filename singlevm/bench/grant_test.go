@@ -26,7 +26,7 @@ func BenchmarkGrant(b *testing.B) {
 	for n := range 1_000_000 {
 		require.NoError(b, os.WriteFile(filepath.Join(directory, strconv.Itoa(n)), nil, 0o644))
 	}
-	nodes, err := operator.Nodes(ctx)
+	nodes, err := operator.Nodes(ctx, "")
 	require.NoError(b, err)
 	_, err = tenant.CreateGrant(ctx, api.CreateGrant{Name: "media", Nodes: []string{nodes[0].ID}, HostResource: cluster.HostResource{Directory: directory, Writable: true}})
 	require.NoError(b, err)

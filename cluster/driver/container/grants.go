@@ -193,7 +193,7 @@ func hostBinds(instance driver.Instance) (all []mount.Mount) {
 const coverOptions = "ro,size=4096"
 
 // nestedCovers returns a tmpfs for each file system that is nested in a writable host mount, unless
-// the workload mounts something there. A file that is written beneath it would be hidden on the node.
+// the workload mounts something there. Files beneath it would be hidden on the node.
 func nestedCovers(instance driver.Instance) map[string]string {
 	covers := map[string]string{}
 	for _, m := range instance.Spec.HostMounts {
@@ -275,8 +275,8 @@ func missingDevice(err error) error {
 // missingSource matches runc's error about a mount or a hook whose file is not on the node.
 var missingSource = lazyregexp.New(`(?:mount request|error mounting|error running .*hook).* (/\S+): no such file or directory`)
 
-// staleCDIFile rewords the error of a start after the update of a GPU's driver, whose libraries have
-// new names; nil for any other error.
+// staleCDIFile rewords the error of a start after the update of a GPU's driver, whose libraries
+// have new names; nil for any other error.
 func staleCDIFile(found container.InspectResponse, err error) error {
 	file := missingSource.FindStringSubmatch(err.Error())
 	if len(found.HostConfig.DeviceRequests) == 0 || file == nil || explainStart(err) != nil ||
