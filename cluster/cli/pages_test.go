@@ -66,8 +66,10 @@ func TestCommandsOnPagesWork(t *testing.T) {
 				at := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, last) })
 				lines = slices.Concat(lines[:at], lines[at+1:], lines[at:at+1])
 			}
+			nodes, err := c.Controller.Nodes(t.Context())
+			require.NoError(t, err)
 			for _, line := range slices.Compact(lines) {
-				for _, command := range parseByShell(t, placeholders.Replace(line)) {
+				for _, command := range parseByShell(t, strings.ReplaceAll(placeholders.Replace(line), "NODE", nodes[0].ID)) {
 					command.run(t)
 					c.AwaitRestores() // or the next command may find their targets busy
 				}
@@ -81,6 +83,7 @@ func TestCommandsOnPagesWork(t *testing.T) {
 var placeholders = strings.NewReplacer(
 	"update user NAME", "update user newcomer", "TENANT", "blue", "image debian --name NAME", "image example --name renamed",
 	"--address-file FILE", "--address-file hook.txt",
+	"create grant media --directory /mnt/media", "create grant music --directory /mnt/music",
 	"-p shop up", "-p other up", "MANIFEST", "manifest.yaml",
 	"domain NAME", "domain example.com", "--host HOST", "--host www.blue.example --port 80", "FROM", "web-1", "TO:PORT", "192.0.2.1:443",
 	"--node NODE --accept-terms --email ADDRESS", "--email ops@example.org", // the sample's nodes have no proxy to wait for

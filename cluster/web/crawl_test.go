@@ -29,6 +29,11 @@ func TestCrawlAsEachRole(t *testing.T) {
 	pool, err := c.Client(c.Operator()).Pool(t.Context(), "lab")
 	require.NoError(t, err)
 	delete(green, pool.ID) // all tenants share it
+	media, err := c.Client(c.Tenant(apiservertest.Blue)).Grant(t.Context(), "media")
+	require.NoError(t, err)
+	for _, n := range media.Nodes { // both tenants have a grant there
+		delete(green, n.Node)
+	}
 	if len(green) < 10 {
 		t.Fatalf("green's pages have only %d ids", len(green))
 	}

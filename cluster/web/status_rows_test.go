@@ -135,7 +135,7 @@ func TestOverviewShowsBadStates(t *testing.T) {
 			return r.service(cluster.Service{Obstacle: cluster.Obstacle{Reason: "cannot create app-2: over quota"}}, cluster.Instance{State: cluster.Active})
 		}, symptom{cluster.CauseBlocked, "1 of 2 ready; it is blocked: cannot create app-2", "/services/app", "explain service app"}},
 		{func(r rows) error {
-			old := cluster.Instance{State: cluster.Active, Member: cluster.Membership{Pull: cluster.ImagePull{Revision: 2, Error: leak}}}
+			old := cluster.Instance{State: cluster.Active, Member: cluster.Membership{Pull: cluster.ImagePull{Revision: 2, Image: "app:2", Error: leak}}}
 			return r.service(cluster.Service{Rollout: cluster.Rollout{State: cluster.RolloutUpdating}}, old)
 		}, symptom{cluster.CausePull, "cannot pull its image: " + leak, "/services/app", "explain service app"}},
 		{func(r rows) error {

@@ -62,7 +62,7 @@ func TestImpossibleStart(t *testing.T) {
 		"unknown user":               {"ghost", nil, `no user or group "ghost"`},
 		"unknown group":              {"root:ghosts", nil, `no user or group "ghosts"`},
 		"unknown user, empty volume": {"ghost", []driver.Volume{emptyVolume(t, "/data")}, `no user or group "ghost"`},
-		"target is a file":           {"", []driver.Volume{emptyVolume(t, "/etc/passwd")}, `"/etc/passwd" of a volume is a file`},
+		"target is a file":           {"", []driver.Volume{emptyVolume(t, "/etc/passwd")}, `"/etc/passwd" of a volume or host mount is a file`},
 		"target below a file":        {"", []driver.Volume{emptyVolume(t, "/etc/passwd/x")}, `is a file, or is below a file`},
 		"inside a read-only volume":  {"", []driver.Volume{used("/a", true), used("/a/b", false)}, `"/a/b" is inside a read-only volume`},
 	} {
