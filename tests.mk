@@ -65,7 +65,7 @@ test-systems: ## Use, upgrade and reboot ciao in clean Debian guests with system
 
 # Each name ends in a major version of Docker and an image store.
 NEWEST = $(addprefix test-engine-,29-containerd 28-containerd 26-graph 26-containerd 28-graph 29-graph)
-DRIVER_TESTS = ^Test(Conformance|IncompleteImageLosesNothing|ContainerKeys|UploadedImagesRun|Login.*|DockerDNS.*|HookMatchesEngineNetwork)$$
+DRIVER_TESTS = ^Test(Conformance|IncompleteImageLosesNothing|ContainerKeys|UploadedImagesRun|Login.*|DockerDNS.*|HookMatchesEngineNetwork|HostMounts|Devices)$$
 COMPOSE_TEST = ComposeMounts
 # Docker's default for new installations runs all driver tests and the largest Compose project.
 test-engine-29-containerd: DRIVER_TESTS = ^Test
