@@ -13,6 +13,10 @@ const (
 	RoleOperator Role = "operator" // manages the cluster, and owns every tenant
 )
 
+// RoleMetrics is the role of an API key that can only read the controllers' metrics. Such a key
+// belongs to no tenant. Users cannot have this role, so it is not among [Roles].
+const RoleMetrics Role = "metrics"
+
 // Roles lists the roles from the least to the most privileged.
 func Roles() []Role { return []Role{RoleViewer, RoleMember, RoleOwner, RoleOperator} }
 

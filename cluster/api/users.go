@@ -111,7 +111,7 @@ type ChangePassword struct {
 type APIKey struct {
 	ID      string       `json:"id" doc:"UUID"`
 	Name    string       `json:"name"`
-	Tenant  string       `json:"tenant" doc:"empty for an operator's key"`
+	Tenant  string       `json:"tenant" doc:"empty with the roles operator and metrics"`
 	Role    cluster.Role `json:"role"`
 	Creator string       `json:"creator" doc:"name of the caller that created it"`
 	Expires time.Time    `json:"expires"`
@@ -127,6 +127,6 @@ type APIKey struct {
 // CreateAPIKey creates an API key, which can never do more than its creator.
 type CreateAPIKey struct {
 	Name     string           `json:"name" minLength:"1" maxLength:"63"`
-	Role     cluster.Role     `json:"role,omitempty" enum:"viewer,member,owner,operator" doc:"member by default"`
+	Role     cluster.Role     `json:"role,omitempty" enum:"viewer,member,owner,operator,metrics" doc:"member by default; operator and metrics, which can only read /metrics, are for no tenant"`
 	ValidFor cluster.Duration `json:"valid_for,omitempty" doc:"a duration such as 720h; 90 days by default"`
 }
