@@ -17,6 +17,11 @@ func (c *Client) Ingress(ctx context.Context) (api.Ingress, error) {
 
 // UpdateIngress enables, changes or disables the ingress.
 func (c *Client) UpdateIngress(ctx context.Context, request api.UpdateIngress) (api.Ingress, error) {
+	for _, list := range []**[]string{&request.Nodes, &request.TrustedProxies, &request.ProxyProtocol} {
+		if *list != nil && **list == nil { // it would be sent as null, which keeps the old list
+			*list = &[]string{}
+		}
+	}
 	return exchange[api.Ingress](ctx, c, http.MethodPatch, "ingress", nil, request)
 }
 
