@@ -15,6 +15,8 @@ type Instance struct {
 	Workload string       `json:"workload"` // id; the recipe itself is frozen in Spec
 	Kind     Kind         `json:"kind"`
 	Spec     WorkloadSpec `json:"spec"`
+	// nil if a service, a job or an earlier release created it
+	Added *Additions `json:"added,omitempty"`
 	// Network is that of its subnet. DNSName, if set, replaces Name in the subnet's DNS.
 	Network string `json:"network,omitempty"`
 	DNSName string `json:"dns_name,omitempty"`
@@ -107,6 +109,22 @@ type Instance struct {
 	Answers []PortAnswer `json:"answers,omitempty"`
 	// frozen during a snapshot or backup; health checks are suspended meanwhile
 	Paused bool `json:"paused,omitempty"`
+}
+
+// Additions records which parts of an instance's Spec came from the request that created it, and
+// not from its workload. It refers to the values, because a row has no room for a second copy.
+type Additions struct {
+	Variables   []string `json:"variables,omitempty"`     // keys of Spec.Environment
+	SSHKeys     []int    `json:"ssh_keys,omitempty"`      // indexes of Spec.SSHKeys
+	SSHKeyNames []string `json:"ssh_key_names,omitempty"` // stored keys, as the request named them
+}
+
+// OwnerNames are the names of what an instance belongs to. Those that do not apply are empty.
+type OwnerNames struct {
+	Tenant  string `json:"tenant,omitempty"`
+	Project string `json:"project,omitempty"`
+	Service string `json:"service,omitempty"`
+	Job     string `json:"job,omitempty"`
 }
 
 // ImageVolumes says whether a container has anonymous volumes on its node for the VOLUME

@@ -1,5 +1,7 @@
 package cluster
 
+import "strings"
+
 // Bounds of labels; texts are measured in bytes.
 const (
 	MaxLabels     = 64
@@ -17,6 +19,12 @@ const (
 
 // ComposeOneOffLabel names the service of a container that `ciao compose run` has created.
 const ComposeOneOffLabel = "compose.one-off"
+
+// ReservedLabel reports whether ciao finds instances by the label: those of Compose projects, and
+// the guests of an edge host. Such a label cannot be changed after the instance's creation.
+func ReservedLabel(key string) bool {
+	return strings.HasPrefix(key, "compose.") || strings.HasPrefix(key, "edge.")
+}
 
 // AddLabels adds a problem for each label beyond the bounds. path is where the document has the
 // labels.

@@ -57,6 +57,11 @@ type Instance struct {
 	Job      string               `json:"job,omitempty" doc:"name of the job that it belongs to"`
 	Run      uint64               `json:"run,omitempty" doc:"number of that job's run"`
 
+	Environment map[string]string `json:"environment,omitempty" doc:"the variables that it was created with, without the workload's; only in the response to a GET of one instance"`
+	SSHKeys     []string          `json:"ssh_keys,omitempty" doc:"the SSH public keys that it was created with, without the workload's and the stored ones; only in the response to a GET of one instance"`
+	SSHKeyNames []string          `json:"ssh_key_names,omitempty" doc:"the stored SSH keys that it was created with, as that request named them; only in the response to a GET of one instance"`
+	Redacted    bool              `json:"redacted,omitempty" doc:"it has an environment or SSH keys, which are left out because the caller is a viewer"`
+
 	SecurityGroups []string `json:"security_groups,omitempty" doc:"names of the security groups that it is a member of"`
 
 	HostMounts []cluster.HostMount `json:"host_mounts,omitempty" doc:"the granted directories that it uses"`
@@ -119,6 +124,12 @@ type CreateInstances struct {
 
 	Network string `json:"network,omitempty" maxLength:"63" doc:"a named network, isolated from the tenant's other instances; it is created with its first instance, and removed after its last"`
 	DNSName string `json:"dns_name,omitempty" maxLength:"63" doc:"replaces the name in the subnet's DNS; instances that share it resolve to all their addresses"`
+}
+
+// LabelInstance changes some labels of an instance, and keeps the others.
+type LabelInstance struct {
+	Set    map[string]string `json:"set,omitempty" maxProperties:"64" doc:"labels to add or overwrite"`
+	Remove []string          `json:"remove,omitempty" maxItems:"64" doc:"keys of labels to remove; one that it does not have is ignored"`
 }
 
 // SignalInstance sends a signal to the main process of a container.

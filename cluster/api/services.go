@@ -40,6 +40,8 @@ type Service struct {
 	LastFailure *cluster.UpdateFailure `json:"last_failure,omitempty" doc:"its last failed update, until a later update is complete"`
 	Created     time.Time              `json:"created"`
 
+	DeclaredUpdate *cluster.UpdatePolicy `json:"declared_update,omitempty" doc:"its update policy as it was written, without defaults; send this back in a PUT to keep the policy"`
+
 	Routes []cluster.Route `json:"routes,omitempty" doc:"hosts and paths at which the ingress serves it"`
 
 	HostMounts []cluster.HostMount `json:"host_mounts,omitempty" doc:"the granted directories of its current revision"`

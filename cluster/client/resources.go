@@ -78,7 +78,13 @@ func (f InstanceFilter) checkDeletion(search string) error {
 	return nil
 }
 
-// Instance shows one, by id or name.
+// LabelInstance sets and removes labels of an instance. ErrConflict: it belongs to a service or
+// job. ErrInvalid: a label is reserved; see [cluster.ReservedLabel].
+func (c *Client) LabelInstance(ctx context.Context, ref string, change api.LabelInstance) (api.Instance, error) {
+	return exchange[api.Instance](ctx, c, http.MethodPost, "instances/"+url.PathEscape(ref)+"/label", nil, change)
+}
+
+// Instance shows one, by id or name. No other call returns its environment and SSH keys.
 func (c *Client) Instance(ctx context.Context, ref string) (api.Instance, error) {
 	return get[api.Instance](ctx, c, "instances/"+url.PathEscape(ref), nil)
 }

@@ -37,6 +37,8 @@ type Instance struct {
 	Volumes []Volume
 	// those of Spec's grants that the tenant has on this node
 	Grants []Grant `json:",omitempty"`
+	// for programs that read the engine's metadata; a change is no reason to recreate anything
+	Owners cluster.OwnerNames `json:",omitzero"`
 	// Secrets is a directory in memory that WriteSecrets has filled; empty without Spec.Secrets. It
 	// is the same in every generation, and is filled from Create to the last run. The driver shows
 	// it at cluster.SecretsDirectory, and must not copy it to a disk.

@@ -77,6 +77,8 @@ type Start struct {
 	Root  uint64 `cbor:"70,keyasint,omitempty"` // see cluster.Instance
 	// those of Spec's grants that the tenant has on the receiving node
 	Grants []Grant `cbor:"170,keyasint,omitempty"`
+	// container: for its labels in the engine
+	Owners cluster.OwnerNames `cbor:"200,keyasint,omitzero"`
 }
 
 // Grant is what a node has to know of a grant.

@@ -138,6 +138,8 @@ var migrations = []store.Migration{
 	// It adds the table of grants, and their uses. An older controller would start containers
 	// without their host mounts.
 	{Number: 23, Name: "hardware", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the record of the variables and SSH keys that an instance was created with.
+	{Number: 24, Name: "automation", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.
