@@ -70,6 +70,8 @@ const (
 	FeatureCephFiles Feature = "ceph_files" // it mounts file systems that are in Ceph
 
 	FeatureHostResources Feature = "host_resources" // it gives containers granted directories and devices
+
+	FeatureKeptLogs Feature = "kept_logs" // it keeps the end of a removed instance's log
 )
 
 // Features are those of this program.
@@ -84,7 +86,7 @@ func Features() []Feature {
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
 		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups, FeatureReadCopies, FeatureIngressPorts,
 		FeatureIngress, FeatureRouteOptions, FeatureSecurityGroups, FeatureControllers, FeatureAnyNode, FeatureMoves,
-		FeatureMesh, FeatureRotation, FeatureCephFiles, FeatureHostResources,
+		FeatureMesh, FeatureRotation, FeatureCephFiles, FeatureHostResources, FeatureKeptLogs,
 	}
 }
 

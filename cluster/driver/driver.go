@@ -46,6 +46,8 @@ type Instance struct {
 	// Login, if not nil, fetches the tenant's credentials for the registry of Spec.Image; they are
 	// nil if it has none. Create calls it before each pull, and must not store or log the result.
 	Login func(context.Context) (*cluster.Credentials, error) `json:"-"`
+	// KeepLog, if not nil, is called before Create replaces a carrier and so discards its log.
+	KeepLog func(context.Context) `json:"-"`
 }
 
 // Image is the content of an uploaded image on the node. The file never changes, is readable by

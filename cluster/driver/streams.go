@@ -25,6 +25,8 @@ type LogQuery struct {
 type LogChunk struct {
 	Time time.Time
 	Text []byte
+	// Rotated marks the first chunk of a full log, from which earlier output may have been dropped.
+	Rotated bool
 }
 
 // Copier is a driver that copies files to and from its instances, running or not. Paths are

@@ -351,6 +351,8 @@ type TimedLogs struct {
 	Follow     bool  `cbor:"2,keyasint"`
 	Since      int64 `cbor:"3,keyasint,omitempty"` // Unix time in nanoseconds
 	Timestamps bool  `cbor:"4,keyasint,omitempty"` // begin each line with its time
+	// include what the node has kept of the instance's removed carriers; an older node has none
+	Kept bool `cbor:"210,keyasint,omitempty"`
 }
 
 // Copy sends files of an instance as a tar archive, or receives one. See driver.Copy.

@@ -14,6 +14,8 @@ type Disposal struct {
 	Keep  time.Duration `cbor:"2,keyasint,omitempty" json:"keep,omitempty"`
 	// no user has deleted the data, so the node must not erase it to make room
 	Pinned bool `cbor:"3,keyasint,omitempty" json:"pinned,omitempty"`
+	// a user has asked to erase the instance, so the end of its log is not kept either
+	PurgeLog bool `cbor:"210,keyasint,omitempty" json:"purge_log,omitempty"`
 }
 
 // Period is how long the data is kept; zero if it is erased at once.

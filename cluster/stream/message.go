@@ -38,6 +38,9 @@ const (
 // Timestamp is the layout of the UTC time that begins each line of a log with timestamps.
 const Timestamp = "2006-01-02T15:04:05.000000000Z "
 
+// Gap is the line that stands in a log for output that its node no longer has.
+const Gap = "[ciao: output may be missing here: the node no longer has it]"
+
 // TimedHeader is set in the response to a request for a log with since or timestamps. An older
 // controller ignores both.
 const TimedHeader = "Ciao-Timed"
