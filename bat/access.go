@@ -25,6 +25,7 @@ var machineDirectory = "/etc/ciao"
 type User struct {
 	Certificate string // file with certificate and key
 	Tenant      string // id; empty means the certificate's only tenant
+	Text        string // replaces Certificate with the file's content
 }
 
 // Access says which cluster is tested, and with which certificates.
@@ -37,6 +38,9 @@ type Access struct {
 	Operator   string // file with an operator's certificate and key
 	Users      []User // may be empty
 
+	// These replace CA and Operator with the files' content, which bat never writes to a disk.
+	CAText, OperatorText string
+
 	// The rest is known only on the cluster's own machine.
 	Directory string // of singlevm, if singlevm set up this very cluster
 	PKI       string // directory with the daemons' certificates
@@ -44,11 +48,22 @@ type Access struct {
 	CNCIIdle  time.Duration // how long a CNCI without instances is kept; zero is unknown
 }
 
+// As returns the settings of a user's client.
+func (a Access) As(user User) client.Config {
+	return client.Config{
+		Controller: a.Controller, Learned: a.Learned, Origin: a.Origin, CA: a.CA, CAText: a.CAText,
+		Certificate: user.Certificate, CertificateText: user.Text, Tenant: user.Tenant, Anonymous: user == User{},
+	}
+}
+
+// Admin returns the operator as a user.
+func (a Access) Admin() User { return User{Certificate: a.Operator, Text: a.OperatorText} }
+
 // FindAccess looks for a cluster in this order: as ciao does, in singlevm's directory, and in the
 // files of `ciao init`.
 func FindAccess(selection client.Selection, directory string) (Access, error) {
 	if selection.Getenv == nil {
-		selection.Getenv = os.Getenv
+		selection.Getenv, selection.Environ = os.Getenv, os.Environ()
 	}
 	selection.Admin = true
 	found, err := client.Lookup(selection)
@@ -57,14 +72,15 @@ func FindAccess(selection client.Selection, directory string) (Access, error) {
 	}
 	access := Access{
 		Context: found.Context, Origin: found.Origin, Controller: found.Controller, Learned: found.Learned,
-		CA: found.CA, Operator: found.Certificate, TimeScale: 1,
+		CA: found.CA, Operator: found.Certificate, CAText: found.CAText, OperatorText: found.CertificateText, TimeScale: 1,
 	}
-	user := selection.Getenv(client.EnvClientCert)
-	if access.Controller+access.CA+access.Operator+user == "" {
+	user := User{Certificate: selection.Getenv(client.EnvClientCert), Text: selection.Getenv(client.EnvClientCertText), Tenant: selection.Getenv(client.EnvTenant)}
+	hasUser := user.Certificate+user.Text != ""
+	if access.Controller+access.CA+access.CAText == "" && !found.HasCertificate() && !hasUser {
 		return localAccess(directory)
 	}
-	if user != "" && found.Context == "" {
-		access.Users = []User{{Certificate: user, Tenant: selection.Getenv(client.EnvTenant)}}
+	if hasUser && found.Context == "" {
+		access.Users = []User{user}
 	}
 	access.readLocal(directory)
 	return access, access.check()
@@ -72,8 +88,8 @@ func FindAccess(selection client.Selection, directory string) (Access, error) {
 
 func (a Access) check() error {
 	switch {
-	case a.Operator == "":
-		return fmt.Errorf("%w: the tests create tenants, so they need an operator's certificate: set %s", cluster.ErrInvalid, client.EnvAdminCert)
+	case a.Admin() == User{}:
+		return fmt.Errorf("%w: the tests create tenants, so they need an operator's certificate: set %s or %s", cluster.ErrInvalid, client.EnvAdminCert, client.EnvAdminCertText)
 	case a.Controller == "":
 		return fmt.Errorf("%w: no controller address: set %s", cluster.ErrInvalid, client.EnvController)
 	}
@@ -110,7 +126,7 @@ func SinglevmAccess(directory string) (Access, error) {
 			return Access{}, err
 		}
 		access.Controller, access.CA, access.Operator = variables[client.EnvController], variables[client.EnvCA], variables[client.EnvAdminCert]
-		access.Users = append(access.Users, User{variables[client.EnvClientCert], variables[client.EnvTenant]})
+		access.Users = append(access.Users, User{Certificate: variables[client.EnvClientCert], Tenant: variables[client.EnvTenant]})
 	}
 	access.readLocal(directory)
 	return access, access.check()
@@ -149,6 +165,6 @@ func (a Access) trusts(file string) bool {
 	if err != nil {
 		return false
 	}
-	operator, err := certs.LoadCertificate(a.Operator)
+	operator, err := a.Admin().leaf()
 	return err == nil && operator.CheckSignatureFrom(ca) == nil
 }

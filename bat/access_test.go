@@ -1,6 +1,7 @@
 package bat
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
@@ -70,7 +71,7 @@ export CIAO_TENANT_ID=id-%[1]s
 		{"nothing", nil, empty, empty, Access{}, "there is no cluster to test"},
 		{"singlevm", nil, single, first, Access{
 			Controller: "198.51.100.1", CA: "/u/our ca.pem", Operator: admin, Directory: single, PKI: single + "/pki", TimeScale: 4, CNCIIdle: idle,
-			Users: []User{{"/u/blue.pem", "id-blue"}, {"/u/green.pem", "id-green"}},
+			Users: []User{{"/u/blue.pem", "id-blue", ""}, {"/u/green.pem", "id-green", ""}},
 		}, ""},
 		{"ciao init", nil, empty, first, Access{
 			Controller: "first:8889", CA: pki.CAFile(), Operator: pki.AdminFile(), PKI: pki.Directory, TimeScale: 4, CNCIIdle: idle,
@@ -81,7 +82,7 @@ export CIAO_TENANT_ID=id-%[1]s
 		// Otherwise the tests would kill the daemons of the local cluster.
 		{"variables for another cluster", map[string]string{
 			"CIAO_CONTROLLER": "198.51.100.1", "CIAO_CLIENT_CERT_FILE": "u.pem", "CIAO_ADMIN_CLIENT_CERT_FILE": pki.AdminFile(), "CIAO_CA_CERT_FILE": "ca.pem", "CIAO_TENANT_ID": "t",
-		}, single, empty, Access{Controller: "198.51.100.1", CA: "ca.pem", Operator: pki.AdminFile(), TimeScale: 1, Users: []User{{"u.pem", "t"}}}, ""},
+		}, single, empty, Access{Controller: "198.51.100.1", CA: "ca.pem", Operator: pki.AdminFile(), TimeScale: 1, Users: []User{{"u.pem", "t", ""}}}, ""},
 		{"no operator", map[string]string{"CIAO_CONTROLLER": "c", "CIAO_CLIENT_CERT_FILE": "u.pem"}, single, empty, Access{}, "CIAO_ADMIN_CLIENT_CERT_FILE"},
 		{"no controller", map[string]string{"CIAO_ADMIN_CLIENT_CERT_FILE": "a.pem"}, single, empty, Access{}, "CIAO_CONTROLLER"},
 	} {
@@ -114,5 +115,23 @@ func TestFindAccessUsesTheCurrentContext(t *testing.T) {
 	got, err := FindAccess(client.Selection{Getenv: func(string) string { return "" }}, t.TempDir())
 	if err != nil || got.Context != "staging" || got.Controller != a.Address || got.Operator != contexts.File("staging") {
 		t.Errorf("access %+v, %v", got, err)
+	}
+}
+
+func TestAccessAsText(t *testing.T) {
+	a := apiservertest.New(t)
+	environment := map[string]string{client.EnvController: a.Address}
+	for name, file := range map[string]string{client.EnvAdminCertText: a.Operator(), client.EnvClientCertText: a.Tenant(apiservertest.Blue), client.EnvCAText: a.CA()} {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		environment[name] = base64.StdEncoding.EncodeToString(text)
+	}
+	access, err := FindAccess(client.Selection{Getenv: func(name string) string { return environment[name] }}, t.TempDir())
+	require.NoError(t, err)
+	c, err := Connect(t.Context(), Config{Access: access, Image: "box"})
+	require.NoError(t, err)
+	defer c.Close()
+	if version := c.controllerVersion(t.Context()); version == unknown || !c.trusts(a.CA()) || !c.Users[0].ofOneTenant() {
+		t.Errorf("the certificates were not recognized; the controller's version is %s", version)
 	}
 }

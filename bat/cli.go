@@ -32,12 +32,13 @@ func (t *T) Ciao(ctx context.Context, tenant string, args ...string) Said {
 
 // CiaoAs runs the ciao program as a user.
 func (t *T) CiaoAs(ctx context.Context, user User, args ...string) Said {
-	return t.ciao(ctx, t.environment(client.EnvClientCert+"="+user.Certificate, client.EnvTenant+"="+user.Tenant), args)
+	return t.ciao(ctx, t.environment(client.EnvClientCert+"="+user.Certificate, client.EnvClientCertText+"="+user.Text, client.EnvTenant+"="+user.Tenant), args)
 }
 
 func (t *T) asOperator(tenant string) []string {
-	certificate := t.Cluster.Access.Operator
-	return t.environment(client.EnvClientCert+"="+certificate, client.EnvAdminCert+"="+certificate, client.EnvTenant+"="+tenant)
+	admin := t.Cluster.Admin()
+	return t.environment(client.EnvClientCert+"="+admin.Certificate, client.EnvAdminCert+"="+admin.Certificate,
+		client.EnvClientCertText+"="+admin.Text, client.EnvAdminCertText+"="+admin.Text, client.EnvTenant+"="+tenant)
 }
 
 // environment is that of a ciao program; without one the test is skipped.
@@ -50,7 +51,9 @@ func (t *T) environment(identity ...string) []string {
 	if c.Learned != "" {
 		controllers = c.Learned + "," + controllers
 	}
-	return slices.Concat(WithoutCiao(os.Environ()), []string{client.EnvController + "=" + controllers, client.EnvCA + "=" + c.CA}, identity)
+	own := append([]string{client.EnvController + "=" + controllers, client.EnvCA + "=" + c.CA, client.EnvCAText + "=" + c.CAText}, identity...)
+	empty := func(variable string) bool { return strings.Index(variable, "=") == len(variable)-1 } // ciao refuses an empty login
+	return append(WithoutCiao(os.Environ()), slices.DeleteFunc(own, empty)...)
 }
 
 func (t *T) ciao(ctx context.Context, environment, args []string) Said {

@@ -57,9 +57,7 @@ const Prefix = "bat-"
 
 // Connect checks that the cluster answers, and that the certificate is an operator's.
 func Connect(ctx context.Context, config Config) (*Cluster, error) {
-	operator, err := client.New(client.Config{
-		Controller: config.Controller, Learned: config.Learned, Certificate: config.Access.Operator, CA: config.CA, Origin: config.Origin,
-	})
+	operator, err := client.New(config.As(config.Admin()))
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // maxBody bounds what is read of an answer, in bytes.
@@ -42,14 +41,12 @@ func (c *Cluster) ask(ctx context.Context, identity *tls.Certificate, method, pa
 	if body != "" {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	config := &tls.Config{MinVersion: tls.VersionTLS13}
+	config, err := c.As(User{}).TLS()
+	if err != nil {
+		return Answer{}, err
+	}
 	if identity != nil {
 		config.Certificates = []tls.Certificate{*identity}
-	}
-	if c.CA != "" {
-		if config.RootCAs, err = certs.LoadPool(c.CA); err != nil {
-			return Answer{}, err
-		}
 	}
 	caller := &http.Client{Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}}
 	defer caller.CloseIdleConnections()
@@ -62,11 +59,11 @@ func (c *Cluster) ask(ctx context.Context, identity *tls.Certificate, method, pa
 	return Answer{response.StatusCode, response.Header.Get("Content-Type"), data}, err
 }
 
-// Identity is the certificate of a file, with the key of another.
-func (t *T) Identity(certificate, key string) *tls.Certificate {
-	pair, err := tls.LoadX509KeyPair(certificate, key)
-	t.Need(err, "read %s", certificate)
-	return &pair
+// Identity returns a user's certificate with its key.
+func (t *T) Identity(user User) *tls.Certificate {
+	pair, err := user.keyPair()
+	t.Need(err, "read a certificate")
+	return pair
 }
 
 // url is the address of a path at the controller that answered the operator last.

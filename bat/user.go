@@ -2,6 +2,7 @@ package bat
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -25,16 +26,30 @@ func (t *T) User(ctx context.Context) (User, *client.Client) {
 	} else {
 		user = t.Tenant(ctx).User(ctx)
 	}
-	acting, err := client.New(client.Config{
-		Controller: c.Controller, Learned: c.Learned, CA: c.CA, Certificate: user.Certificate, Tenant: user.Tenant, Origin: c.Origin,
-	})
+	acting, err := client.New(c.As(user))
 	t.Need(err, "create the user's client")
 	t.Cleanup(func(context.Context) { acting.Close() })
 	return user, acting
 }
 
+func (u User) keyPair() (*tls.Certificate, error) {
+	config, err := client.Config{Certificate: u.Certificate, CertificateText: u.Text}.TLS()
+	if err != nil {
+		return nil, err
+	}
+	return &config.Certificates[0], nil
+}
+
+func (u User) leaf() (*x509.Certificate, error) {
+	pair, err := u.keyPair()
+	if err != nil {
+		return certs.LoadCertificate(u.Certificate) // its key is not needed here
+	}
+	return pair.Leaf, nil
+}
+
 func (u User) ofOneTenant() bool {
-	certificate, err := certs.LoadCertificate(u.Certificate)
+	certificate, err := u.leaf()
 	return err == nil && len(certificate.Subject.Organization) == 1 && certificate.Subject.Organization[0] != "admin"
 }
 

@@ -2,7 +2,6 @@ package bat
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -31,11 +30,11 @@ func (c *Cluster) Versions(ctx context.Context) []Property {
 const unknown = "unknown"
 
 func (c *Cluster) controllerVersion(ctx context.Context) string {
-	identity, err := tls.LoadX509KeyPair(c.Access.Operator, c.Access.Operator)
+	identity, err := c.Admin().keyPair()
 	if err != nil {
 		return unknown
 	}
-	answer, err := c.ask(ctx, &identity, http.MethodGet, "/openapi.json", "")
+	answer, err := c.ask(ctx, identity, http.MethodGet, "/openapi.json", "")
 	var document struct{ Info struct{ Version string } }
 	if err != nil || json.Unmarshal(answer.Body, &document) != nil || document.Info.Version == "" {
 		return unknown

@@ -210,12 +210,16 @@ func (c *command) building(p image.Progress) {
 }
 
 func (c *command) findCluster(ctx context.Context, note func(name, value string)) (*bat.Cluster, error) {
-	access, err := bat.FindAccess(client.Selection{Context: c.context}, c.directory)
+	var empty string
+	access, err := bat.FindAccess(client.Selection{Context: c.context, Warn: func(problem string) { empty = problem }}, c.directory)
 	if c.local && c.context == "" && (access.Context != "" || errors.Is(err, cluster.ErrPermission)) {
 		access, err = bat.SinglevmAccess(c.directory) // the flag outranks the current context
 	}
 	if err != nil {
 		return nil, err
+	}
+	if empty != "" {
+		fmt.Fprintf(c.streams.Err, "warning: %s, so another login is used; give it a value, or unset it\n", empty)
 	}
 	if access.Context != "" {
 		fmt.Fprintf(c.streams.Err, "Testing %s, the cluster of context %q.\n", access.Controller, access.Context)

@@ -72,7 +72,8 @@ func decode[T any](t *testing.T, text string) T {
 // nobody clears the environment.
 func nobody(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvCA, client.EnvTenant, client.EnvContext, client.EnvAPIKey} {
+	for _, name := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvCA, client.EnvTenant, client.EnvContext, client.EnvAPIKey,
+		client.EnvClientCertText, client.EnvAdminCertText, client.EnvCAText} {
 		setenv(t, name, "")
 	}
 	setenv(t, "XDG_CONFIG_HOME", t.TempDir()) // no contexts

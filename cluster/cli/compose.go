@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -57,7 +58,8 @@ func (m *composer) options(run *cli.Context, services []string) (options compose
 	}
 	options = m.flags
 	options.Services, options.Environ, options.Stdin = services, m.host.Environ(), run.App.Reader
-	options.Environ = compose.EnvironFor(m.selectedController(), options.Environ)
+	// The variables that a project uses are stored with its source, which all members can read.
+	options.Environ = compose.EnvironFor(m.selectedController(), redact.Logins(options.Environ))
 	options.WorkingDir, err = m.host.Getwd()
 	return options, err
 }

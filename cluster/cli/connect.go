@@ -1,11 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
 	"os"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
@@ -16,8 +16,12 @@ import (
 // settings finds the cluster and the caller from flags, variables and contexts. Operator commands
 // prefer the operator's certificate. Root on a cluster's first machine needs none of these.
 func (s *session) settings(operator bool) (client.Config, error) {
+	return s.lookUp(operator, func(string) {}) // warnOfEmptyKey warns once for each command
+}
+
+func (s *session) lookUp(operator bool, warn func(string)) (client.Config, error) {
 	selection := s.config
-	selection.Operator, selection.Getenv = operator, s.host.Getenv
+	selection.Operator, selection.Getenv, selection.Environ, selection.Warn = operator, s.host.Getenv, s.host.Environ(), warn
 	config, err := client.Lookup(selection)
 	if err != nil || selected(config) {
 		return config, err
@@ -29,20 +33,21 @@ func (s *session) settings(operator bool) (client.Config, error) {
 	return config, nil
 }
 
-// warnOfEmptyKey warns if a saved login is used because the API key is empty, as it is when a CI
-// system lacks the secret. The shell warns once, at its start.
+// warnOfEmptyKey warns if another login is used because a credential's variable is empty, as it is
+// when a CI system lacks the secret. The shell warns once, at its start.
 func (s *session) warnOfEmptyKey(w io.Writer) {
-	if s.shell != nil || s.config.Context != "" || !slices.Contains(s.host.Environ(), client.EnvAPIKey+"=") {
+	if s.shell != nil {
 		return
 	}
-	const text = "warning: %s is set but empty, so the login of %s is used instead; set it to a key, or unset it"
-	if config, err := s.settings(user); err == nil && (config.Context != "" || config.Origin == DefaultConfig) {
-		tell(w, text, client.EnvAPIKey, config.Origin)
+	var problem string
+	config, err := s.lookUp(operator, func(found string) { problem = found })
+	if err == nil && problem != "" && config.HasCertificate() {
+		tell(w, "warning: %s, so the login of %s is used instead; give it a value, or unset it", problem, cmp.Or(config.Origin, "another variable"))
 	}
 }
 
 func selected(config client.Config) bool {
-	return config.Controller != "" || config.Certificate != "" || config.APIKey != ""
+	return config.Controller != "" || config.HasCertificate() || config.APIKey != ""
 }
 
 func readable(name string) bool {

@@ -179,7 +179,7 @@ func deleteContexts(run *cli.Context, contexts client.Contexts, names ...string)
 
 // warnOfVariables warns if the environment keeps commands from using the current context.
 func (s *session) warnOfVariables(w io.Writer, current string) {
-	for _, variable := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvAPIKey, client.EnvContext} {
+	for _, variable := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvClientCertText, client.EnvAdminCertText, client.EnvAPIKey, client.EnvContext} {
 		if value := s.host.Getenv(variable); value != "" && (variable != client.EnvContext || value != current) {
 			tell(w, "warning: %s is set and overrides the current context; unset the CIAO_ variables, or use --context %s", variable, current)
 			return

@@ -1,11 +1,13 @@
 package cli_test
 
 import (
+	"encoding/base64"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestMisplacedPasswordsAreNotPrinted(t *testing.T) {
@@ -63,4 +65,30 @@ func TestEmptyAPIKeyWarns(t *testing.T) {
 	t.Setenv(client.EnvAPIKey, "")
 	warns(true, "whoami")
 	warns(false, "whoami", "--context", "test")
+}
+
+func TestLoginAsText(t *testing.T) {
+	t.Chdir(t.TempDir())
+	start(t)
+	works(t, "create", "certificate", "ann", "--tenant", "blue")
+	works(t, "create", "certificate", "job", "--tenant", "blue")
+	nobody(t)
+	works(t, "login", "ann.pem")
+	file, err := os.ReadFile("job.pem")
+	require.NoError(t, err)
+	text := base64.StdEncoding.EncodeToString(file)
+	t.Setenv(client.EnvClientCertText, text)
+	prints(t, "whoami", "{{.name}}", "job")
+
+	project := "name: p\nservices: {a: {image: busybox, command: 'echo $CIAO_CLIENT_CERT', environment: [CIAO_CLIENT_CERT]}}"
+	require.NoError(t, os.WriteFile("compose.yaml", []byte(project), 0o600))
+	for _, args := range [][]string{{"compose", "config"}, {"context", "list"}} {
+		if s := ciao(t, args...); s.code != 0 || !strings.Contains(s.err, client.EnvClientCertText) || strings.Contains(s.out+s.err, text[:60]) {
+			t.Errorf("%v: got %+v, want a warning without the login", args, s)
+		}
+	}
+
+	t.Setenv(client.EnvClientCertText, "")
+	refuses(t, 2, []string{"whoami"}, "is set but empty")
+	prints(t, "whoami --context test", "{{.name}}", "ann")
 }

@@ -19,7 +19,7 @@ import (
 func (s *session) spareOperator() (client.Config, bool) {
 	own, ownErr := s.settings(user)
 	other, err := s.settings(operator)
-	return other, ownErr == nil && err == nil && other.APIKey == "" && other.Certificate != own.Certificate
+	return other, ownErr == nil && err == nil && other.APIKey == "" && (other.Certificate != own.Certificate || other.CertificateText != own.CertificateText)
 }
 
 // owner returns the action of a command that manages a tenant's users, keys or audit log. It takes

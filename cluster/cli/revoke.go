@@ -150,11 +150,15 @@ func (s *session) hasOwnCA(clusterFile string, args []string) bool {
 	if err != nil {
 		return false
 	}
+	if settings.CertificateText != "" {
+		login, err := client.ReadLogin("", strings.NewReader(settings.CertificateText))
+		return err == nil && own.IssuerOf(login.Certificate) != nil
+	}
 	if readable(settings.Certificate) {
 		return issuedHere(settings.Certificate)
 	}
-	trusted, err := loginfile.ReadCertificates(settings.CA)
-	return err != nil || slices.ContainsFunc(trusted, own.Has)
+	trusted, err := settings.Authorities()
+	return err != nil && settings.CAText == "" || slices.ContainsFunc(trusted, own.Has)
 }
 
 // revokeOffline asks no controller, because that may be down, or be what was stolen.

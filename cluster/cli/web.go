@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web"
 	"github.com/ciaocloud/ciao/cluster/web/login"
+	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -165,6 +166,7 @@ func desktopOf(system string, getenv func(string) string, uid int) desktop {
 // open returns when the opener exits, which may be when the browser does.
 func (d desktop) open(link string, errs io.Writer) {
 	command := exec.Command(d.opener[0], append(d.opener[1:], link)...)
+	command.Env = redact.Credentials(os.Environ())
 	detach(command)
 	if err := command.Run(); err != nil {
 		fmt.Fprintf(errs, "Cannot start a browser (%s); open the link yourself.\n", terminal.Printable(err.Error()))

@@ -59,27 +59,19 @@ func New(config Config) (*Client, error) {
 	if err := config.complete(); err != nil {
 		return nil, err
 	}
-	pair, err := config.keyPair()
+	secure, err := config.TLS()
 	if err != nil {
 		return nil, err
 	}
-	roots, err := config.roots()
-	if err != nil {
-		return nil, err
-	}
-	return newClient(config, pair, roots)
+	return newClient(config, secure)
 }
 
-func newClient(config Config, pair tls.Certificate, roots *x509.CertPool) (*Client, error) {
+func newClient(config Config, secure *tls.Config) (*Client, error) {
 	book, err := newAddressBook(config)
 	if err != nil {
 		return nil, err
 	}
 	book.save = rememberIn(config)
-	secure := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots}
-	if len(pair.Certificate) > 0 {
-		secure.Certificates = []tls.Certificate{pair}
-	}
 	// A controller never redirects.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &Client{

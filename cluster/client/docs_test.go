@@ -30,6 +30,7 @@ func TestDocumentedExample(t *testing.T) {
 	user := a.Tenant(apiservertest.Blue)
 	for _, name := range []string{client.EnvAdminCert, client.EnvTenant, client.EnvContext, client.EnvAPIKey} {
 		t.Setenv(name, "")
+		must(t, os.Unsetenv(name))
 	}
 	t.Setenv(client.EnvController, a.Address)
 	t.Setenv(client.EnvCA, a.CA())

@@ -18,7 +18,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/internal/redact"
-	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // maxProblem bounds what is read of an error, in bytes.
@@ -127,18 +126,18 @@ func (c *Client) untrusted(address string, err *tls.CertificateVerificationError
 	case c.config.outdatedBy(leaf):
 		return failed(cluster.ErrPermission, "the controller at %s has another CA than the one that you trust, as after a rotation or a restore; ask an operator for a new login file, "+
 			"or for the new CA file if you use an API key", address)
-	case c.config.Origin != "" && (c.config.CA == "" || c.config.CA == c.config.Certificate):
+	case c.config.Origin != "" && (!c.config.ca().given() || c.config.CA == c.config.Certificate && c.config.CAText == c.config.CertificateText):
 		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); it is not the cluster of %s, or was set up again: ask an operator for a new login file",
 			address, err.Err, c.config.Origin)
 	default:
 		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); check %s, and that %s is that cluster's CA",
-			address, err, c.config.source(EnvController), EnvCA)
+			address, err, c.config.source(EnvController), c.config.caVariable())
 	}
 }
 
 // outdatedBy reports whether a certificate claims to be from another CA of the trusted cluster.
 func (c Config) outdatedBy(leaf *x509.Certificate) bool {
-	trusted, _ := certs.LoadTrust(c.CA) // none if there is no such file
+	trusted, _ := c.Authorities() // without a CA, nothing is outdated
 	own, _ := trusted.Split(leaf)
 	return len(own) > 0 && own.IssuerOf(leaf) == nil
 }

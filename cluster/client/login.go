@@ -10,11 +10,9 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/internal/textfile"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -81,9 +79,9 @@ func encodeCertificate(c *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})
 }
 
-// ReadLogin reads a login file, also after Windows or a mail program has re-encoded, indented or
-// quoted it. A plain certificate with its key is a Login without a controller. Errors call the file
-// name.
+// ReadLogin reads a login file, also after Windows, a mail program or a CI system has re-encoded,
+// indented or quoted it, or joined its lines. It may be in base64. A plain certificate with its key
+// is a Login without a controller. Errors call the file name.
 func ReadLogin(name string, r io.Reader) (Login, error) {
 	text, err := readPEM(r)
 	var login Login
@@ -97,29 +95,6 @@ func ReadLogin(name string, r io.Reader) (Login, error) {
 		return Login{}, failed(cluster.ErrInvalid, "%s: %w", name, err)
 	}
 	return login, nil
-}
-
-// readPEM reads text in any Unicode encoding, and strips indentation and mail quoting from it.
-func readPEM(r io.Reader) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(r, maxLogin+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(data) > maxLogin {
-		return nil, errors.New("the file is too large for a certificate; use the file from `ciao create certificate`")
-	}
-	text, err := textfile.Decode(data)
-	if err != nil {
-		text = string(data) // what counts is ASCII, whatever surrounds it
-	}
-	var clean bytes.Buffer
-	for line := range strings.Lines(strings.ReplaceAll(text, "\u00a0", " ")) {
-		line = strings.TrimLeftFunc(line, func(r rune) bool { return r == '>' || unicode.IsSpace(r) })
-		if line = strings.TrimSpace(line); line != "" {
-			clean.WriteString(line + "\n")
-		}
-	}
-	return clean.Bytes(), nil
 }
 
 func (l *Login) parseSettings(text []byte) error {
@@ -144,7 +119,7 @@ func (l *Login) parseSettings(text []byte) error {
 
 func (l *Login) parseBlocks(text []byte) error {
 	damaged := errors.New("the file is damaged or incomplete; copy it again, or ask an operator for a new one")
-	missing := bytes.Count(text, []byte("-----BEGIN "))
+	missing := bytes.Count(text, []byte(pemBegin))
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		missing--
 		if strings.HasSuffix(block.Type, "PRIVATE KEY") {
@@ -226,5 +201,5 @@ func (l Login) Client(origin string) (*Client, error) {
 	for _, ca := range l.CAs {
 		roots.AddCert(ca)
 	}
-	return newClient(config, pair, roots)
+	return newClient(config, tlsConfig(pair, roots))
 }

@@ -26,10 +26,11 @@ var (
 		`(?:` + space + `*` + certificate + `)*(?:\r?\n|\\n)?`)
 	encoded = lazyregexp.New(`(?:[\w+/]{60,}` + space + `*)+[\w+/]*=*`)
 	spaces  = lazyregexp.New(space)
-	// encodedLabel is "PRIVATE KEY" in base64, at each of the three possible offsets.
-	encodedLabel = lazyregexp.New(`UFJJVkFURSBLRV|BSSVZBVEUgS0VZ|QUklWQVRFIEtFW`)
+	// encodedLabel is "PRIVATE KEY" in base64, at each of the three possible offsets, from UTF-8
+	// and from UTF-16.
+	encodedLabel = lazyregexp.New(`UFJJVkFURSBLRV|BSSVZBVEUgS0VZ|QUklWQVRFIEtFW|UABSAEkAVgBBAFQARQAgAEsA|AFIASQBWAEEAVABFACAASwBF|UgBJAFYAQQBUAEUAIABLAEUA`)
 
-	token = lazyregexp.New(`(ciao1\.[0-9a-f]+\.)[\w-]{16,}|(ciao_(?:key|session|invitation)_)(?:[A-Z2-7]{16,}|[a-z2-7]{26,})`)
+	token = lazyregexp.New(`(ciao1\.[0-9a-f]+\.)[\w-]{16,}|(ciao_(?:key|metrics|session|invitation)_)(?:[A-Z2-7]{16,}|[a-z2-7]{26,})`)
 	// userinfo also matches after one slash, which is what remains of a URL in a cleaned path.
 	userinfo = lazyregexp.New(`(://?[^\s/:"\[]*:)([^\s"]+)@`)
 	// portAndPath is not a password: https://registry:5000/app@sha256:….

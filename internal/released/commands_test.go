@@ -43,6 +43,7 @@ func withoutCluster(t *testing.T) {
 	for _, setting := range os.Environ() {
 		if name, _, _ := strings.Cut(setting, "="); strings.HasPrefix(name, "CIAO_") {
 			t.Setenv(name, "")
+			_ = os.Unsetenv(name) // Setenv has accepted the name
 		}
 	}
 	t.Setenv("HOME", t.TempDir())

@@ -13,12 +13,15 @@ import (
 func TestMisplacedSecretsAreNotPrinted(t *testing.T) {
 	const secret = "TOPSECRETTOPSECRET"
 	const key = "-----BEGIN PRIVATE KEY-----\n" + secret + "/" + secret + "\n-----END PRIVATE KEY-----"
-	values := []string{key, "# a login file\n" + key, "ciao1.9f3c." + secret, "ciao_key_" + secret, "ftp://ann:" + secret + "@127.0.0.1:1/a"}
+	values := []string{key, "# a login file\n" + key, "ciao1.9f3c." + secret, "ciao_key_" + secret, "ciao_metrics_" + secret, "ftp://ann:" + secret + "@127.0.0.1:1/a"}
 	for _, line := range []string{
 		"CIAO_CLIENT_CERT_FILE=% ciao whoami",
 		"CIAO_CLIENT_CERT_FILE=% ciao whoami --controller 127.0.0.1:1",
 		"CIAO_ADMIN_CLIENT_CERT_FILE=% ciao list nodes --controller 127.0.0.1:1",
 		"CIAO_API_KEY=k CIAO_CA_CERT_FILE=% ciao whoami --controller 127.0.0.1:1",
+		"CIAO_CLIENT_CERT=% ciao whoami",
+		"CIAO_ADMIN_CLIENT_CERT=% bat --suite smoke",
+		"CIAO_API_KEY=k CIAO_CA_CERT=% ciao whoami --controller 127.0.0.1:1",
 		"CIAO_CONTEXT=% ciao whoami",
 		"CIAO_CONTEXT=% ciao context list",
 		"ciao %",

@@ -85,7 +85,7 @@ func apiKey(ctx context.Context, t *bat.T) {
 
 // anonymous returns a client without a certificate.
 func anonymous(t *bat.T) *client.Client {
-	c, err := client.New(client.Config{Controller: t.Cluster.Controller, Learned: t.Cluster.Learned, CA: t.Cluster.CA, Anonymous: true})
+	c, err := client.New(t.Cluster.As(bat.User{}))
 	t.Need(err, "create a client without a certificate")
 	t.Cleanup(func(context.Context) { c.Close() })
 	return c

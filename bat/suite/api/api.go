@@ -117,7 +117,7 @@ func noCertificate(ctx context.Context, t *bat.T) {
 
 func wrongAuthority(ctx context.Context, t *bat.T) {
 	authority, _ := selfSigned(t)
-	c, err := client.New(client.Config{Controller: t.Cluster.Controller, Certificate: t.Cluster.Access.Operator, CA: t.File("ca.pem", authority)})
+	c, err := client.New(client.Config{Controller: t.Cluster.Controller, Certificate: t.Cluster.Access.Operator, CertificateText: t.Cluster.OperatorText, CA: t.File("ca.pem", authority)})
 	t.Need(err, "make a client")
 	defer c.Close()
 	_, err = c.Workloads(ctx)
@@ -141,7 +141,7 @@ func daemonCertificate(ctx context.Context, t *bat.T) {
 }
 
 func operator(t *bat.T) *tls.Certificate {
-	return t.Identity(t.Cluster.Access.Operator, t.Cluster.Access.Operator)
+	return t.Identity(t.Cluster.Admin())
 }
 
 // selfSigned is a certificate that says it is an operator's, and that nobody has reason to believe.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
@@ -127,6 +128,7 @@ func askCredentialHelper(ctx context.Context, helper, server string) (none clust
 	defer cancel()
 	program := "docker-credential-" + helper
 	command := exec.CommandContext(ctx, program, "get")
+	command.Env = redact.Credentials(os.Environ())
 	command.Stdin, command.WaitDelay = strings.NewReader(server), time.Second
 	output, err := command.Output()
 	var answer struct{ Username, Secret string }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/ciaocloud/ciao/internal/filekind"
+	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -97,7 +98,7 @@ func cacheFile(key string) string {
 
 func (local) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, program, args...)
-	command.Env = os.Environ()
+	command.Env = redact.Credentials(os.Environ())
 	if runtime.GOOS != "windows" {
 		command.Cancel = func() error { return command.Process.Signal(os.Interrupt) }
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/internal/pidfd"
+	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -83,7 +84,7 @@ func (c Config) start(daemon string, words ...string) (*exec.Cmd, error) {
 	defer log.Close()
 	command := exec.Command(words[0], words[1:]...)
 	command.Dir, command.Stdout, command.Stderr = "/", log, log
-	command.Env = append(os.Environ(), Mark+"="+c.Cluster)
+	command.Env = append(redact.Credentials(os.Environ()), Mark+"="+c.Cluster)
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := command.Start(); err != nil {
 		return nil, fmt.Errorf("start it: %w", err)
