@@ -36,6 +36,7 @@ type record struct {
 	Image      *payload.Image        `json:"image,omitempty"`
 	Volumes    []payload.Volume      `json:"volumes,omitempty"`
 	Grants     []driver.Grant        `json:"grants,omitempty"`
+	Owners     cluster.OwnerNames    `json:"owners,omitzero"`
 	// host:port of the controller that sent the start; the values of secrets are never recorded
 	SecretsAt string `json:"secrets_at,omitempty"`
 	Peers     string `json:"peers,omitempty"` // see payload.Start
@@ -89,7 +90,7 @@ func (r *record) describe(s *payload.Start) {
 	r.Generation, r.Want = s.Generation, cluster.WantActive
 	r.Name, r.Tenant, r.Kind, r.Spec, r.Privileged, r.Image, r.Volumes = s.Name, s.Tenant, s.Kind, new(s.Spec), s.Privileged, s.Image, s.Volumes
 	r.Subnet, r.MAC, r.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
-	r.SecretsAt, r.Peers, r.Root, r.Grants = s.SecretsAt, s.Peers, s.Root, nil
+	r.SecretsAt, r.Peers, r.Root, r.Owners, r.Grants = s.SecretsAt, s.Peers, s.Root, s.Owners, nil
 	for _, g := range s.Grants {
 		r.Grants = append(r.Grants, driver.Grant(g))
 	}

@@ -18,6 +18,17 @@ const (
 	LabelSubnet     = "ciao.subnet"
 )
 
+// Names for log collectors and other readers of the engine's metadata. They are set even if empty,
+// because a container would otherwise inherit them from its image. The driver never reads them, so
+// a container that lacks them is not replaced.
+const (
+	labelTenantName   = "ciao.tenant-name"
+	labelProjectName  = "ciao.project-name"
+	labelServiceName  = "ciao.service-name"
+	labelJobName      = "ciao.job-name"
+	labelInstanceName = "ciao.instance-name"
+)
+
 // labelReserved has the driver.MemoryReservation that a container was created with. Containers of
 // releases before 0.3 lack it.
 const labelReserved = "ciao.reserved"

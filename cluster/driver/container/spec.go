@@ -98,6 +98,12 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 			LabelSubnet:     instance.Network.Subnet,
 			labelRoot:       strconv.FormatUint(instance.Root, 10),
 			labelReserved:   strconv.FormatInt(driver.MemoryReservation(spec.Requirements), 10),
+
+			labelTenantName:   instance.Owners.Tenant,
+			labelProjectName:  instance.Owners.Project,
+			labelServiceName:  instance.Owners.Service,
+			labelJobName:      instance.Owners.Job,
+			labelInstanceName: instance.Name,
 		},
 	}
 	if spec.RunsImageCommand() { // with one empty word, the engine would drop the command, too
