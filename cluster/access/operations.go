@@ -37,6 +37,7 @@ var least = map[string]Level{
 	"start-instance":   Member,
 	"stop-instance":    Member,
 	"resize-instance":  Member,
+	"label-instance":   Member,
 	"delete-instance":  Member,
 	"delete-instances": Member,
 	"read-logs":        Member, // programs print their passwords

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 )
 
@@ -34,5 +35,19 @@ func TestEmptyValueLiftsNoRestriction(t *testing.T) {
 	route.Allow = route.Allow[:0]
 	if _, err := c.SetRoutes(t.Context(), "web", []cluster.Route{route}); !errors.Is(err, cluster.ErrInvalid) {
 		t.Errorf("an emptied list of the Go client: %v", err)
+	}
+}
+
+func TestClientSendsEmptyLists(t *testing.T) {
+	a, _, c := withIngress(t)
+	ctx, operator := t.Context(), a.Client(a.Operator())
+	_, route := c.PutService(ctx, "web", routedService(cluster.Route{Host: "example.org", Port: 80, Allow: []string{}}))
+	_, group := c.PutSecurityGroup(ctx, "db", api.PutSecurityGroup{Inbound: cluster.Rules{Allow: []cluster.Rule{}}})
+	if !errors.Is(route, cluster.ErrInvalid) || !errors.Is(group, cluster.ErrInvalid) {
+		t.Errorf("an empty allow: %v; no inbound rules: %v", route, group)
+	}
+	sure(operator.UpdateIngress(ctx, api.UpdateIngress{TrustedProxies: &[]string{"192.0.2.1"}}))(t)
+	if left := sure(operator.UpdateIngress(ctx, api.UpdateIngress{TrustedProxies: new([]string)}))(t).TrustedProxies; len(left) > 0 {
+		t.Errorf("%q are still trusted", left)
 	}
 }

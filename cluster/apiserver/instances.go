@@ -41,6 +41,13 @@ type deleteInstances struct {
 	Purging
 }
 
+type labelInstance struct {
+	ForTenant
+	Named
+	Matching
+	Body api.LabelInstance
+}
+
 func (s *Server) registerInstances(to audiences) {
 	const tag = "instances"
 	cases := s.config.Controller
@@ -53,13 +60,26 @@ func (s *Server) registerInstances(to audiences) {
 	// This needs a tenant, so that omitting it never deletes the instances of all tenants.
 	handle(s, to.oneTenant, operation("delete-instances", http.MethodDelete, "/instances", "Delete all matching instances", tag), s.deleteInstances)
 	handle(s, to.tenants, operation("list-usage", http.MethodGet, "/usage", "List the resource usage of active instances", tag), listing(cases.InstanceUsages, usageOf))
-	handleThing(s, to.tenants, operation("get-instance", http.MethodGet, "/instances/{ref}", "Show an instance", tag), finding(cases.Instance), s.instanceOf)
+	handleThing(s, to.tenants, operation("get-instance", http.MethodGet, "/instances/{ref}", "Show an instance", tag), finding(cases.Instance), s.instanceDetails)
 	handleThing(s, to.tenants, operation("delete-instance", http.MethodDelete, "/instances/{ref}", "Delete an instance", tag), s.deleteInstance, s.instanceOf)
 	handle(s, to.tenants, operation("list-traces", http.MethodGet, "/instances/{ref}/traces", "List traces of the latest commands to an instance, oldest first", tag), s.listTraces)
 	handleThing(s, to.tenants, action("start-instance", "/instances/{ref}/start", "Start a stopped, exited or failed instance", tag), changing(cases.StartInstance), s.instanceOf)
 	handleThing(s, to.tenants, action("stop-instance", "/instances/{ref}/stop", "Stop an instance; its name, addresses and disk are kept", tag),
 		s.stopInstance, s.instanceOf)
+	handleThing(s, to.tenants, action("label-instance", "/instances/{ref}/label", "Set and remove labels of an instance that belongs to no service or job", tag),
+		s.labelInstance, s.instanceOf)
 	s.registerContainers(to)
+}
+
+// instanceDetails adds the fields that are too large for lists and watches.
+func (s *Server) instanceDetails(i cluster.Instance) api.Instance {
+	shown := s.instanceOf(i)
+	shown.Environment, shown.SSHKeys, shown.SSHKeyNames = s.config.Controller.CreatedWith(i)
+	return shown
+}
+
+func (s *Server) labelInstance(ctx context.Context, in *labelInstance) (cluster.Instance, error) {
+	return s.config.Controller.LabelInstance(ctx, scopeOf(ctx), in.Ref, controller.LabelChange(in.Body), in.match()...)
 }
 
 func (s *Server) listTraces(ctx context.Context, in *ofTenant) (api.List[api.Trace], error) {

@@ -174,6 +174,8 @@ func redactInstance(i api.Instance) api.Instance {
 		concern.Detail = reason
 	}
 	i.Reason, i.Attention = reason, concern
+	i.Redacted = len(i.Environment)+len(i.SSHKeys)+len(i.SSHKeyNames) > 0
+	i.Environment, i.SSHKeys, i.SSHKeyNames = nil, nil, nil
 	i.Refusals = each(i.Refusals, func(r cluster.Refusal) cluster.Refusal {
 		r.Reason = hidden(r.Reason)
 		return r

@@ -166,6 +166,7 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		Created:     row.Created,
 		Attention:   s.survey().Service(row),
 	}
+	shown.DeclaredUpdate = &row.Spec.Update
 	if row.LastFailure.Revision != 0 {
 		shown.LastFailure = &row.LastFailure
 	}

@@ -52,6 +52,7 @@ func TestServiceIsFollowedByWatching(t *testing.T) {
 	}
 
 	after(func() { put(api.PutCreated, "") }, api.ServiceReady, 2, 1)
+	request.Update = *sure(c.Service(ctx, "web"))(t).DeclaredUpdate
 	put(api.PutUnchanged, cluster.EffectNone)
 	after(func() { sure(c.StopInstance(ctx, "web-1"))(t) }, api.ServiceDegraded, 1, 1)
 	a.Until("web-1 has stopped", func() bool { return sure(c.Instance(ctx, "web-1"))(t).State == cluster.Stopped })

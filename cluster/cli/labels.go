@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -22,6 +25,21 @@ func parseLabels(texts []string) (map[string]string, error) {
 		labels[key] = value
 	}
 	return labels, nil
+}
+
+// labelInstance applies --label and --remove-label.
+func labelInstance(ctx context.Context, c *client.Client, ref string, set, remove []string) (api.Instance, error) {
+	labels, err := parseLabels(set)
+	if err != nil {
+		return api.Instance{}, err
+	}
+	for _, key := range remove {
+		if key == "" || strings.Contains(key, "=") {
+			return api.Instance{}, terminal.Usage("--remove-label is %q; give the label's key, without a value", key)
+		}
+	}
+	i, err := c.LabelInstance(ctx, ref, api.LabelInstance{Set: labels, Remove: remove})
+	return i, instances.hint(ctx, c, ref, err)
 }
 
 // selector is what other tools read as more than one key with its value.

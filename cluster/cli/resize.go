@@ -53,6 +53,7 @@ func (s *session) updateVolume() *cli.Command {
 func (s *session) updateInstance() *cli.Command {
 	var request api.ResizeInstance
 	var restart bool
+	var set, remove []string
 	wait := waitFlags{wait: true}
 	mib := func(name, usage string, into *int64) cli.Flag {
 		return &cli.StringFlag{Name: name, Usage: usage, Action: func(_ *cli.Context, text string) (err error) {
@@ -63,8 +64,8 @@ func (s *session) updateInstance() *cli.Command {
 		}}
 	}
 	return s.output.For(&cli.Command{
-		Name: "instance", ArgsUsage: "INSTANCE", Usage: "Change the vCPUs, memory or disk of an instance",
-		UsageText: "  ciao update instance db --vcpus 4 --memory-mib 4096\n  ciao update instance vm --disk-mib 40960",
+		Name: "instance", ArgsUsage: "INSTANCE", Usage: "Change the vCPUs, memory, disk or labels of an instance",
+		UsageText: "  ciao update instance db --vcpus 4 --memory-mib 4096\n  ciao update instance vm --disk-mib 40960\n  ciao update instance vm --label tier=web --remove-label draft",
 		Description: `Containers and processes get their new limits at once. A VM's disk grows at once, and it gets vCPUs
 and memory at its next start. For the instances of a service or job, change the manifest.`,
 		BashComplete: s.complete(instances),
@@ -79,12 +80,19 @@ and memory at its next start. For the instances of a service or job, change the 
 			}},
 			mib("memory-mib", "memory in `MIB`", &request.MemoryMiB),
 			mib("disk-mib", "disk in `MIB`; a VM's disk can only grow", &request.DiskMiB),
+			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "set the label `KEY=VALUE`; may be repeated"}, &set),
+			terminal.Repeated(&cli.StringFlag{Name: "remove-label", Usage: "remove the label `KEY`; may be repeated"}, &remove),
 			&cli.BoolFlag{Name: "restart", Destination: &restart, Usage: "then restart it, if it is running"},
 			wait.limit(5*time.Minute, "longest `TIME` to wait for each step"),
 		},
 		Action: shown(s, user, instances.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Instance, error) {
-			if request == (api.ResizeInstance{}) {
-				return api.Instance{}, terminal.Usage("give --vcpus, --memory-mib or --disk-mib")
+			switch resize, label := request != (api.ResizeInstance{}), len(set)+len(remove) > 0; {
+			case label && (resize || restart): // one could be refused after the other has been applied
+				return api.Instance{}, terminal.Usage("labels cannot be combined with a size or --restart; use two commands")
+			case label:
+				return labelInstance(ctx, c, args[0], set, remove)
+			case !resize:
+				return api.Instance{}, terminal.Usage("give --vcpus, --memory-mib, --disk-mib, --label or --remove-label")
 			}
 			i, err := c.ResizeInstance(ctx, args[0], request)
 			i, err = settled(ctx, wait, i, instances.hint(ctx, c, args[0], err), func(ctx context.Context) (api.Instance, error) { return c.AwaitResized(ctx, i) })

@@ -38,6 +38,21 @@ func usedQuota(t *testing.T, name string) string {
 	return strings.TrimSpace(works(t, "list", "quotas", "-f", `{{if eq .Name "`+name+`"}}{{.Used}}{{end}}`))
 }
 
+func TestUpdateLabels(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	apply := []string{"apply", "--wait", "-f", file(t, `
+workloads: [{name: db, kind: container, image: db}]
+instances: [{name: db, workload: db, labels: {draft: ""}}]
+services: [{name: web, workload: db, update: {stable: 0s}}]`)}
+	works(t, apply...)
+	shows(t, "1 a,b 1", "{{len .labels}} {{.labels.tier}} {{.generation}}", "update instance db --label tier=a,b --remove-label draft")
+	refuses(t, 4, apply, "instance db has other labels", "`ciao update instance db`")
+	refuses(t, 2, typed("update instance db --remove-label tier=a"), "without a value")
+	refuses(t, 2, typed("update instance db --label a=b --vcpus 2"), "two commands")
+	refuses(t, 4, typed("update instance web-1 --label a=b"), "service web", "manifest")
+}
+
 func TestUpdateInstance(t *testing.T) {
 	parallel(t)
 	a := apiservertest.NewCluster(t)

@@ -71,6 +71,7 @@ func (c *Controller) template(r store.Reader, tenant string, request InstanceReq
 	if err != nil {
 		return state.Template{}, err
 	}
+	added := request.additions(workload.Spec)
 	if workload.Spec, err = withKeys(workload, keys); err != nil {
 		return state.Template{}, err
 	}
@@ -78,7 +79,7 @@ func (c *Controller) template(r store.Reader, tenant string, request InstanceReq
 		return state.Template{}, err
 	}
 	template, err := c.site.Template(r, tenant, workload, request.Volumes...)
-	template.Count = request.Count
+	template.Count, template.Instance.Added = request.Count, added
 	template.Instance.Name, template.Instance.Labels = request.Name, request.Labels
 	template.Instance.Network, template.Instance.DNSName = request.Network, request.DNSName
 	return template, err

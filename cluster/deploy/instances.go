@@ -92,7 +92,7 @@ func (p *Plan) planInstances(entry int, all families) {
 		}
 	}
 	if len(different) > 0 {
-		p.problems = append(p.problems, p.files.InInstances(entry, "", contradiction(different)))
+		p.problems = append(p.problems, p.files.InInstances(entry, "", contradiction(different, wanted.Workload)))
 	}
 	missing := wanted.Count - len(names)
 	if missing < 0 {
@@ -124,7 +124,7 @@ func (p *Plan) planInstances(entry int, all families) {
 }
 
 // contradiction says why instances that have names of an entry are not those that it wants.
-func contradiction(different []*api.Instance) error {
+func contradiction(different []*api.Instance, workload string) error {
 	i, more := different[0], ""
 	if len(different) > 1 {
 		more = fmt.Sprintf(" (%d more of this entry differ, too)", len(different)-1)
@@ -132,7 +132,10 @@ func contradiction(different []*api.Instance) error {
 	if i.State == cluster.Deleting {
 		return conflict("instance %s is being deleted: apply the file again when it is gone (`ciao delete instance %s --wait`)%s", i.Name, i.Name, more)
 	}
-	return conflict("instance %s is there with another workload or other labels: delete it first%s", i.Name, more)
+	if i.Workload == workload {
+		return conflict("instance %s has other labels: write them into the file, or change them with `ciao update instance %s`%s", i.Name, i.Name, more)
+	}
+	return conflict("instance %s is there with another workload: delete it first%s", i.Name, more)
 }
 
 // surplus says which instances exceed the count of their entry.

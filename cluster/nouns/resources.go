@@ -3,6 +3,9 @@ package nouns
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -17,8 +20,8 @@ var Instances = Noun[api.Instance]{
 	Tenant:  func(i api.Instance) string { return i.Tenant },
 	Columns: "name, state, kind, workload, addresses, age, id, reason",
 	Details: "id, name, tenant, workload, kind, state, ready, health, desired, reason, restarts, exit code, node, move, placement, refused by, addresses, " +
-		"external ips, mac, subnet, replaces, ssh, ports, security groups, host mounts, devices, labels, vcpus, memory, disk, disk used, resize, generation, created, age, changed",
-	Optional: "move, security groups, host mounts, devices, disk used",
+		"external ips, mac, subnet, replaces, ssh, ports, security groups, host mounts, devices, labels, variables, vcpus, memory, disk, disk used, resize, generation, created, age, changed",
+	Optional: "move, security groups, host mounts, devices, variables, disk used",
 	Values: map[string]func(api.Instance) string{
 		"placement":   func(i api.Instance) string { return i.Explanation },
 		"reason":      func(i api.Instance) string { return orMoving(reasonOr(InstanceReason(i), i.Attention), i.Move) },
@@ -28,6 +31,7 @@ var Instances = Noun[api.Instance]{
 		"memory":      func(i api.Instance) string { return MiB(i.MemoryMiB) },
 		"host mounts": func(i api.Instance) string { return hostMounts(i.HostMounts) },
 		"devices":     func(i api.Instance) string { return devices(i.Devices) },
+		"variables":   variableNames,
 		"resize":      resize,
 		"disk":        instanceDisk,
 		"disk used":   func(i api.Instance) string { return Size(i.DiskMiBUsed << 20) },
@@ -39,6 +43,11 @@ var Instances = Noun[api.Instance]{
 	Get: (*client.Client).Instance,
 
 	Attention: func(i api.Instance) *cluster.Concern { return i.Attention },
+}
+
+// variableNames omits the values, because people paste an instance's details into bug reports.
+func variableNames(i api.Instance) string {
+	return strings.Join(slices.Sorted(maps.Keys(i.Environment)), ", ")
 }
 
 // Workloads describe what instances run.

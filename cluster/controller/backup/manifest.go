@@ -93,12 +93,17 @@ func (in *importer) instance(i cluster.Instance) *cluster.Instance {
 	for _, problem := range spec {
 		in.Add(at+"spec."+problem.Path, "%s", problem.Problem)
 	}
+	if a := i.Added; a != nil {
+		tooMany := len(a.Variables) > cluster.MaxVariables || max(len(a.SSHKeys), len(a.SSHKeyNames)) > cluster.MaxSSHKeys
+		in.AddIf(tooMany, at+"added", "has too many entries")
+	}
 	kept := cluster.Instance{
 		ID:      in.id(i.ID),
 		Name:    i.Name,
 		Tenant:  in.tenant,
 		Kind:    i.Kind,
 		Spec:    i.Spec,
+		Added:   i.Added,
 		Image:   i.Image, // a restore looks it up among the tenant's images
 		Labels:  i.Labels,
 		Network: i.Network,

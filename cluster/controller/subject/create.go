@@ -343,7 +343,7 @@ func (b *builder) admit() (cluster.Instance, error) {
 	}
 	i := &template.Instance
 	i.Name, i.Workload, i.Network = b.name, b.workload.ID, b.old.Network
-	i.Architecture = b.old.Architecture
+	i.Architecture, i.Added = b.old.Architecture, b.old.Added
 	if !b.clone && b.old.Service == "" && b.old.Job == "" {
 		i.Labels, i.DNSName = b.old.Labels, b.old.DNSName
 	}

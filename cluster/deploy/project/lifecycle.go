@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -242,7 +243,7 @@ func withWorkload(s api.Service, w api.Workload) (api.PutService, error) {
 		Recipe:    &recipe,
 		Project:   s.Project,
 		Labels:    s.Labels,
-		Update:    s.Update,
+		Update:    *cmp.Or(s.DeclaredUpdate, &s.Update), // older controllers send only the latter
 		OnLost:    s.OnLost,
 		Aliases:   s.Aliases,
 		DependsOn: s.DependsOn,
