@@ -256,3 +256,18 @@ type RequestRecord struct {
 	Instance string     `json:"instance,omitempty" doc:"name of the instance that it was sent to last"`
 	Error    string     `json:"error,omitempty" doc:"why the ingress answered it itself"`
 }
+
+// StoredRoutes returns routes as a service keeps them: canonical, and with plain HTTP as the
+// default for local hosts, which no CA certifies.
+func StoredRoutes(routes []Route) []Route {
+	routes = CanonicalRoutes(routes)
+	for n, r := range routes {
+		if IsLocalHost(r.Host) && r.Certificate == "" {
+			routes[n].Certificate = NoCertificate
+		}
+	}
+	return routes
+}
+
+// IsLocalHost reports whether clients resolve a host to their own machine, without DNS (RFC 6761).
+func IsLocalHost(host string) bool { return InDomain(host, "localhost") }

@@ -25,6 +25,14 @@ type PlanRequest struct {
 	Repositories []CreateRepository `json:"repositories,omitempty" maxItems:"16" doc:"created or updated, without being opened; needs the role owner"`
 
 	SecurityGroups []PlannedSecurityGroup `json:"security_groups,omitempty" maxItems:"100" doc:"created or updated"`
+
+	NewTenant *PlannedTenant `json:"new_tenant,omitempty" doc:"operators only: created first, and the owner of everything else; valid repositories are refused as not-found"`
+}
+
+// PlannedTenant is a tenant that does not exist yet.
+type PlannedTenant struct {
+	CreateTenant
+	Limits map[string]string `json:"limits,omitempty" doc:"quotas by name; a whole number, or unlimited"`
 }
 
 // ComposeLabel marks the services of a Compose project. They are pruned only if PruneOnly names
@@ -126,7 +134,7 @@ const (
 
 // PlanRefusal is a part of a [PlanRequest] that would fail.
 type PlanRefusal struct {
-	List    string  `json:"list" enum:"prune,images,secrets,volumes,workloads,recipes,services,jobs,instances,repositories,rollbacks,security_groups" doc:"the list that contains the request"`
+	List    string  `json:"list" enum:"prune,images,secrets,volumes,workloads,recipes,services,jobs,instances,repositories,rollbacks,security_groups,new_tenant" doc:"the list that contains the request"`
 	Index   int     `json:"index" doc:"index of the request in its list, from 0"`
 	Problem Problem `json:"problem" doc:"the error that the request would get"`
 }

@@ -2,7 +2,6 @@ package apiserver
 
 import (
 	"cmp"
-	"math"
 	"net/netip"
 	"time"
 
@@ -109,40 +108,6 @@ func workloadOf(w cluster.Workload) api.Workload {
 		Restart: as.Restart, OnExit: cmp.Or(as.OnExit, cluster.StayExited), Drain: as.Drain, StopGrace: as.StopGrace, Created: w.Created,
 		Options: w.Spec.Options,
 	}
-}
-
-// specOf reads the recipe of a request; the controller fills in the defaults and validates.
-func specOf(w api.CreateWorkload) (cluster.WorkloadSpec, error) {
-	var problems cluster.Problems
-	spec := cluster.WorkloadSpec{
-		Kind: w.Kind, Description: w.Description, Image: w.Image, Pull: w.Pull, CloudInit: w.CloudInit, SSHKeys: w.SSHKeys, Firmware: w.Firmware,
-		Entrypoint: w.Entrypoint, Command: w.Command, Environment: w.Environment, User: w.User, Directory: w.Directory,
-		Requirements: cluster.Requirements{
-			MemoryMiB: w.Requirements.MemoryMiB, DiskMiB: w.Requirements.DiskMiB, Pids: w.Requirements.Pids, Node: w.Requirements.Node, Hostname: w.Requirements.Hostname,
-			Labels: w.Requirements.Labels, Together: w.Requirements.Together, Spread: w.Requirements.Spread,
-			Placement: w.Requirements.Placement, Architecture: w.Requirements.Architecture,
-		},
-		Privileged: w.Privileged, NewPrivileges: w.NewPrivileges, Restart: w.Restart, OnExit: w.OnExit, Drain: w.Drain,
-		Options: w.Options,
-	}
-	for _, p := range w.Ports {
-		spec.Ports = append(spec.Ports, cluster.PortSpec(p))
-	}
-	for _, v := range w.Volumes {
-		spec.Volumes = append(spec.Volumes, cluster.VolumeSpec(v))
-	}
-	spec.Requirements.VCPUs = cpuOf("requirements.vcpus", w.Requirements.VCPUs, &problems)
-	spec.Requirements.Limits = cluster.Limits{
-		VCPUs:     cpuOf("requirements.limits.vcpus", w.Requirements.Limits.VCPUs, &problems),
-		MemoryMiB: w.Requirements.Limits.MemoryMiB,
-	}
-	if w.StopGrace != "" {
-		var err error
-		if spec.StopGrace, err = cluster.ParseGrace(w.StopGrace); err != nil {
-			problems.Add("stop_grace", "%s", err)
-		}
-	}
-	return spec, problems.Err()
 }
 
 func tenantOf(t cluster.Tenant) api.Tenant {
@@ -258,15 +223,6 @@ func each[T, U any](items []T, translate func(T) U) []U {
 		out[i] = translate(item)
 	}
 	return out
-}
-
-func cpuOf(path string, vcpus float64, problems *cluster.Problems) cluster.CPU {
-	milli := math.Round(vcpus * float64(cluster.VCPU))
-	if math.IsNaN(milli) || milli < 0 || milli > float64(cluster.MaxVCPUs*cluster.VCPU) {
-		problems.Add(path, "must be from 0.01 to %d", cluster.MaxVCPUs)
-		return 0
-	}
-	return cluster.CPU(milli)
 }
 
 // architectureOf is empty for a node that has not reported yet.

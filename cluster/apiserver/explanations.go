@@ -73,7 +73,7 @@ func explainRequestOf(w api.ExplainWorkload) (controller.ExplainRequest, error) 
 	if w.Definition == nil {
 		return request, nil
 	}
-	spec, err := specOf(*w.Definition)
+	spec, err := w.Definition.Spec()
 	request.New = &controller.WorkloadRequest{Name: w.Definition.Name, Spec: spec}
 	return request, err
 }

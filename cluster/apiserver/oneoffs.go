@@ -49,7 +49,7 @@ func (s *Server) createOneOff(ctx context.Context, tenant string, request api.Cr
 	if request.Recipe == nil || request.Image+request.Workload != "" {
 		return j, fmt.Errorf("%w: a one-off needs recipe, and neither image nor workload", cluster.ErrInvalid)
 	}
-	spec, err := specOf(*request.Recipe)
+	spec, err := request.Recipe.Spec()
 	if err != nil {
 		return j, err
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/google/uuid"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
@@ -18,7 +20,7 @@ func (s *Server) registerPlans(to audiences) {
 	handle(s, to.oneTenant, op, s.dryRun)
 	op = action("plan", "/plans", "List what applying a manifest would change or what would be refused, and change nothing", "services")
 	op.MaxBodyBytes = api.MaxDryRunBytes
-	handle(s, to.oneTenant, op, s.plan)
+	handle(s, to.tenants, op, s.plan)
 }
 
 func (s *Server) planner() plan.Planner {
@@ -27,12 +29,19 @@ func (s *Server) planner() plan.Planner {
 
 // dryRun serves the older route, whose requests are a subset of a plan's.
 func (s *Server) dryRun(ctx context.Context, in *creation[api.DryRun]) (api.List[api.DryRunRefusal], error) {
-	found, err := s.plan(ctx, &creation[api.PlanRequest]{Body: api.PlanRequest{Workloads: in.Body.Workloads, Instances: in.Body.Instances}})
+	found, err := s.plan(ctx, &creation[api.PlanRequest]{ForTenant: in.ForTenant, Body: api.PlanRequest{Workloads: in.Body.Workloads, Instances: in.Body.Instances}})
 	return api.List[api.DryRunRefusal]{Items: each(found.Refusals, func(r api.PlanRefusal) api.DryRunRefusal { return api.DryRunRefusal(r) })}, err
 }
 
 func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.Plan, error) {
-	tenant, body := scopeOf(ctx), in.Body
+	body := in.Body
+	tenant, err := s.maker(ctx, in.Tenant, body.NewTenant != nil, "a plan for a new tenant")
+	if err != nil {
+		return api.Plan{}, err
+	}
+	if body.NewTenant != nil {
+		tenant = cmp.Or(body.NewTenant.ID, uuid.NewString())
+	}
 	request, err := planRequestOf(tenant, body)
 	if err != nil {
 		return api.Plan{}, err
@@ -49,7 +58,9 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.P
 	}
 	for n := 0; n < len(body.Repositories) && err == nil; n++ {
 		wanted := body.Repositories[n]
-		missing, fields, err := s.config.Backups.Compare(ctx, newRepository(ctx, wanted), settingsOf(wanted.RepositorySettings))
+		repository := newRepository(ctx, wanted)
+		repository.Tenant = tenant
+		missing, fields, err := s.config.Backups.Compare(ctx, repository, settingsOf(wanted.RepositorySettings))
 		if err != nil {
 			found.Refusals = append(found.Refusals, plan.Refusal{List: api.PlanRepositories, Index: n, Err: err})
 		} else {
@@ -100,6 +111,13 @@ func planRequestOf(tenant string, body api.PlanRequest) (request plan.Request, e
 		Recreate:    body.Recreate,
 		Force:       body.Force,
 		TakeOver:    body.TakeOver,
+	}
+	if t := body.NewTenant; t != nil {
+		request.NewTenant = new(tenantRequestOf(t.CreateTenant))
+		request.NewTenant.ID = tenant
+		if len(t.Limits) > 0 {
+			request.Limits, err = limitsOf(t.Limits)
+		}
 	}
 	for _, g := range body.SecurityGroups {
 		request.SecurityGroups = append(request.SecurityGroups, wantedSecurityGroup(tenant, g.Name, g.PutSecurityGroup))
@@ -152,7 +170,7 @@ func convertList[From, To any](failure *error, list string, items []From, conver
 }
 
 func workloadRequestOf(w api.CreateWorkload) (controller.WorkloadRequest, error) {
-	spec, err := specOf(w)
+	spec, err := w.Spec()
 	return controller.WorkloadRequest{Name: w.Name, Visibility: w.Visibility, Spec: spec}, err
 }
 

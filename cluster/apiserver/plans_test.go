@@ -145,3 +145,25 @@ func TestServicesLeaveEachOtherAddresses(t *testing.T) {
 		t.Errorf("a project that outgrows its subnet: got %v, want a refusal", err)
 	}
 }
+
+func TestPlanForNewTenant(t *testing.T) {
+	a := apiservertest.New(t)
+	ctx, operator := t.Context(), a.Client(a.Operator())
+	request := api.PlanRequest{
+		NewTenant: &api.PlannedTenant{CreateTenant: api.CreateTenant{Name: "red"}, Limits: map[string]string{"volumes": "1"}},
+		Volumes:   []api.CreateVolume{{Name: "first", SizeMiB: 1}, {Name: "second", SizeMiB: 1}},
+	}
+	if got := sure(operator.Plan(ctx, request))(t).Refusals; len(got) != 1 || got[0].Index != 1 || !errors.Is(&got[0].Problem, cluster.ErrOverQuota) {
+		t.Errorf("the refusals are %+v, want the second volume over the quota", got)
+	}
+	if _, err := operator.Tenant(ctx, "red"); !errors.Is(err, cluster.ErrNotFound) {
+		t.Errorf("reading the tenant after the plan: %v", err)
+	}
+	request.NewTenant.ID = apiservertest.Green
+	if _, err := a.Client(a.Tenant(apiservertest.Blue)).Plan(ctx, request); !errors.Is(err, cluster.ErrPermission) {
+		t.Errorf("an owner's plan: %v", err)
+	}
+	if got := sure(operator.Plan(ctx, request))(t).Refusals; len(got) != 1 || !errors.Is(&got[0].Problem, cluster.ErrExists) {
+		t.Errorf("with a taken id, the refusals are %+v", got)
+	}
+}

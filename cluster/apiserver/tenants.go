@@ -41,10 +41,7 @@ func (s *Server) registerTenants(to audiences) {
 }
 
 func (s *Server) createTenant(ctx context.Context, in *struct{ Body api.CreateTenant }) (api.Tenant, error) {
-	created, err := s.config.Controller.CreateTenant(ctx, controller.TenantRequest{
-		ID: in.Body.ID, Name: in.Body.Name, SubnetBits: in.Body.SubnetBits,
-		Permissions: cluster.Permissions{PrivilegedContainers: in.Body.PrivilegedContainers},
-	})
+	created, err := s.config.Controller.CreateTenant(ctx, tenantRequestOf(in.Body))
 	return tenantOf(created), err
 }
 
@@ -124,4 +121,11 @@ func limitsOf(texts map[string]string) (map[string]cluster.Limit, error) {
 		return nil, fmt.Errorf("quota: %w", err)
 	}
 	return limits, nil
+}
+
+func tenantRequestOf(t api.CreateTenant) controller.TenantRequest {
+	return controller.TenantRequest{
+		ID: t.ID, Name: t.Name, SubnetBits: t.SubnetBits,
+		Permissions: cluster.Permissions{PrivilegedContainers: t.PrivilegedContainers},
+	}
 }

@@ -24,7 +24,7 @@ func (s *Server) createWorkload(ctx context.Context, in *creation[api.CreateWork
 	if err != nil {
 		return api.Workload{}, err
 	}
-	spec, err := specOf(in.Body)
+	spec, err := in.Body.Spec()
 	if err != nil {
 		return api.Workload{}, err
 	}

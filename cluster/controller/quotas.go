@@ -52,18 +52,23 @@ func (c *Controller) UpdateQuota(ctx context.Context, ref string, update map[str
 		if err := checkMatch("quota of tenant", ref, tenant.Quota, match); err != nil {
 			return err
 		}
-		bounds := maps.Clone(update)
-		for name, limit := range tenant.Quota.Limits() {
-			if changed, found := update[name]; found {
-				*limit = changed
-				delete(bounds, name)
-			}
-		}
-		return state.SetAllowances(tx, tenant.ID, bounds)
+		return setLimits(tx, tenant, update)
 	})
 	if err != nil {
 		return cluster.Quota{}, cluster.Usage{}, err
 	}
 	_, usage, err := c.Quota(ctx, Operator, tenant.ID)
 	return tenant.Quota, usage, err
+}
+
+// setLimits stores the bounds among the limits, and sets the others in the tenant's quota.
+func setLimits(tx store.Tx, tenant *cluster.Tenant, update map[string]cluster.Limit) error {
+	bounds := maps.Clone(update)
+	for name, limit := range tenant.Quota.Limits() {
+		if changed, found := update[name]; found {
+			*limit = changed
+			delete(bounds, name)
+		}
+	}
+	return state.SetAllowances(tx, tenant.ID, bounds)
 }

@@ -18,6 +18,14 @@ import (
 
 // CreateTenant adds a tenant. ErrExists: the id or the name is taken.
 func (c *Controller) CreateTenant(ctx context.Context, request TenantRequest) (cluster.Tenant, error) {
+	tenant, err := newTenant(request)
+	if err != nil {
+		return tenant, err
+	}
+	return tenant, c.update(ctx, func(tx store.Tx) error { return addTenant(tx, tenant) })
+}
+
+func newTenant(request TenantRequest) (cluster.Tenant, error) {
 	tenant := cluster.Tenant{
 		ID: cmp.Or(request.ID, uuid.NewString()), Name: request.Name, SubnetBits: cmp.Or(request.SubnetBits, cluster.DefaultSubnetBits), Permissions: request.Permissions,
 		Quota: cluster.DefaultQuota(), Created: time.Now().UTC(),
@@ -25,15 +33,14 @@ func (c *Controller) CreateTenant(ctx context.Context, request TenantRequest) (c
 	if request.Quota != nil {
 		tenant.Quota = *request.Quota
 	}
-	if err := validateTenant(tenant); err != nil {
-		return tenant, err
+	return tenant, validateTenant(tenant)
+}
+
+func addTenant(tx store.Tx, tenant cluster.Tenant) error {
+	if state.Tenants.Has(tx, tenant.ID) {
+		return cluster.About("tenant", tenant.ID, fmt.Errorf("tenant %s: %w", tenant.ID, cluster.ErrExists))
 	}
-	return tenant, c.update(ctx, func(tx store.Tx) error {
-		if state.Tenants.Has(tx, tenant.ID) {
-			return cluster.About("tenant", tenant.ID, fmt.Errorf("tenant %s: %w", tenant.ID, cluster.ErrExists))
-		}
-		return errors.Join(state.ClaimName(tx, state.TenantClaim(tenant.Name), tenant.ID, "tenant", tenant.Name), state.Tenants.Put(tx, tenant), state.Usages.Put(tx, state.UsageRow{Tenant: tenant.ID}))
-	})
+	return errors.Join(state.ClaimName(tx, state.TenantClaim(tenant.Name), tenant.ID, "tenant", tenant.Name), state.Tenants.Put(tx, tenant), state.Usages.Put(tx, state.UsageRow{Tenant: tenant.ID}))
 }
 
 func validateTenant(tenant cluster.Tenant) error {

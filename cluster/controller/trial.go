@@ -33,6 +33,18 @@ func (c *Controller) Try(ctx context.Context, tenant string, steps func(*Trial) 
 	return err
 }
 
+// CreateTenant tries [Controller.CreateTenant], and then [Controller.UpdateQuota].
+func (t *Trial) CreateTenant(request TenantRequest, limits map[string]cluster.Limit) error {
+	tenant, err := newTenant(request)
+	if err == nil {
+		err = cmp.Or(addTenant(t.Tx, tenant), setLimits(t.Tx, &tenant, limits))
+	}
+	if err != nil {
+		return err
+	}
+	return state.Tenants.Put(t.Tx, tenant)
+}
+
 // CreateInstances tries [Controller.CreateInstances].
 func (t *Trial) CreateInstances(request InstanceRequest) error {
 	request.Count = cmp.Or(request.Count, 1)

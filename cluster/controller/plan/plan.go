@@ -20,6 +20,9 @@ import (
 
 // Request lists the requests that applying a manifest would make, in the order of its fields.
 type Request struct {
+	NewTenant *controller.TenantRequest // creates the tenant of the plan
+	Limits    map[string]cluster.Limit  // of NewTenant
+
 	Prune              string   // a project whose other services and jobs are deleted
 	PruneOnly          []string // limits pruning to these services; without Prune, they have left the files but are kept
 	Unlisted           []string // services that are in the files, but not in this request
@@ -86,6 +89,10 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 		len(request.Images) + len(request.Secrets) + len(request.Volumes) + len(request.Rollbacks) + len(request.SecurityGroups)
 	var before state.UsageRow
 	plan.Refusals, err = p.try(ctx, tenant, others, request.Instances, func(t *trial) {
+		if request.NewTenant != nil {
+			t.note(Refusal{List: RefusedTenant, Err: t.CreateTenant(*request.NewTenant, request.Limits)})
+			t.stopIfRefused()
+		}
 		plan = Plan{Architectures: state.Architectures(t.Tx, func(n cluster.Node) bool { return slices.Contains(n.Kinds, cluster.KindContainer) })}
 		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
 		exposed := exposureOf(t.Tx, tenant)

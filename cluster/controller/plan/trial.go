@@ -28,6 +28,7 @@ type Refusal struct {
 
 // The lists of a dry run, by their names in the API.
 const (
+	RefusedTenant    = "new_tenant"
 	RefusedPruning   = "prune"
 	RefusedImage     = "images"
 	RefusedSecret    = "secrets"

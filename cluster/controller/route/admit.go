@@ -9,24 +9,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Stored returns routes in their stored form: canonical, and with plain HTTP as the default below
-// localhost, for which no public CA issues certificates.
-func Stored(routes []cluster.Route) []cluster.Route {
-	routes = cluster.CanonicalRoutes(routes)
-	for n, r := range routes {
-		if isLocal(r.Host) && r.Certificate == "" {
-			routes[n].Certificate = cluster.NoCertificate
-		}
-	}
-	return routes
-}
-
-// isLocal reports whether clients resolve a host to their own machine, without DNS (RFC 6761).
-func isLocal(host string) bool { return cluster.InDomain(host, "localhost") }
-
 // Set replaces the routes of a service. After an error, the caller must abort the transaction.
 func Set(tx store.Tx, s *cluster.Service, routes []cluster.Route) error {
-	routes = Stored(routes)
+	routes = cluster.StoredRoutes(routes)
 	var problems cluster.Problems
 	if problems.AddRoutes("routes", routes); len(problems) > 0 {
 		return problems.Err()

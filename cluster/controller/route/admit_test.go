@@ -42,7 +42,7 @@ func TestRoutesOfOneTenantMustAgree(t *testing.T) {
 
 func TestLocalhostDefaultsToPlainHTTP(t *testing.T) {
 	var urls []string
-	for _, r := range Stored([]cluster.Route{{Host: "Shop.LOCALHOST."}, {Host: "own.localhost", Certificate: "tls"}, {Host: "localhost.example.org"}}) {
+	for _, r := range cluster.StoredRoutes([]cluster.Route{{Host: "Shop.LOCALHOST."}, {Host: "own.localhost", Certificate: "tls"}, {Host: "localhost.example.org"}}) {
 		urls = append(urls, r.URL())
 	}
 	if got, want := strings.Join(urls, " "), "http://shop.localhost https://own.localhost https://localhost.example.org"; got != want {

@@ -57,7 +57,7 @@ func (o *Observer) Explain(ctx context.Context, resolver Resolver, scope, url st
 		return e, nil
 	}
 	e.Steps = append(e.Steps, Step{Name: "domain", Passes: true, Detail: "domain " + domain.Name + " covers the host"})
-	if resolver != nil && !isLocal(t.Host) {
+	if resolver != nil && !cluster.IsLocalHost(t.Host) {
 		e.Steps = append(e.Steps, o.lookUpHost(ctx, resolver, t.Host))
 	}
 	if !found || r.Refusal != "" {
@@ -110,7 +110,7 @@ func (o *Observer) explainCertificate(r Resolved, scheme string) Step {
 	switch {
 	case r.Certificate != cluster.NoCertificate:
 		return stepOf("certificate", f, "the one for %s from %q is valid until %s", issued.Name, issued.Issuer, issued.NotAfter.Format(time.DateOnly))
-	case scheme == "https" && isLocal(r.Host):
+	case scheme == "https" && cluster.IsLocalHost(r.Host):
 		return Step{Name: "certificate", Detail: "no CA certifies names below localhost; use " + r.URL() + ", or name your own `certificate`"}
 	case scheme == "https":
 		return Step{Name: "certificate", Detail: "the route has `certificate: none`; use " + r.URL() + ", or remove that key"}

@@ -106,7 +106,7 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	if s.Spec = request.Spec; request.KeepCount {
 		s.Spec.Count = old.Spec.Count
 	}
-	s.Spec.Routes = route.Stored(s.Spec.Routes)
+	s.Spec.Routes = cluster.StoredRoutes(s.Spec.Routes)
 	if err := checkDependencies(tx, old, s); err != nil {
 		return Result{}, err
 	}
