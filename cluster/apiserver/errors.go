@@ -74,3 +74,34 @@ func (s *Server) translate(ctx context.Context, err error) *api.Problem {
 	}
 	return problem
 }
+
+const problemType = "application/problem+json"
+
+// problemWriter replaces the plain-text errors of a library's handler with problems.
+type problemWriter struct {
+	http.ResponseWriter
+	detail string // for a fault of the request
+	failed bool
+}
+
+func (w *problemWriter) WriteHeader(status int) {
+	w.failed = status >= http.StatusBadRequest
+	switch {
+	case !w.failed:
+		w.ResponseWriter.WriteHeader(status)
+	case status == http.StatusInternalServerError:
+		writeProblem(w.ResponseWriter, frameworkProblem(status, "internal error in the controller; try again", nil))
+	default:
+		writeProblem(w.ResponseWriter, &api.Problem{Title: http.StatusText(status), Status: status, Code: "invalid", Detail: w.detail})
+	}
+}
+
+func (w *problemWriter) Write(data []byte) (int, error) {
+	if w.failed {
+		return len(data), nil
+	}
+	return w.ResponseWriter.Write(data)
+}
+
+// Unwrap is for http.ResponseController.
+func (w *problemWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

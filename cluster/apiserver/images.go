@@ -67,7 +67,11 @@ func (s *Server) registerImages(to audiences) {
 	download := operation("download-image", http.MethodGet, "/images/{ref}/content", "Download the content of an image; parts by Range (RFC 9110)", tag)
 	download.Metadata = map[string]any{streamed: true}
 	download.Errors = []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusConflict}
-	download.Responses = map[string]*huma.Response{"200": {Description: "the content", Content: map[string]*huma.MediaType{contentType: {Schema: content}}}}
+	download.Responses = map[string]*huma.Response{
+		"200": {Description: "the content", Content: map[string]*huma.MediaType{contentType: {Schema: content}}},
+		"206": {Description: "the parts that Range selects", Content: map[string]*huma.MediaType{contentType: {Schema: content}, "multipart/byteranges": {Schema: content}}},
+		"304": {Description: "the content matches If-None-Match"},
+	}
 	register(s, to.tenants, download, s.downloadImage)
 }
 
@@ -119,7 +123,8 @@ func (s *Server) readBlob(w http.ResponseWriter, r *http.Request, node string) {
 func serveContent(w http.ResponseWriter, r *http.Request, digest string, content io.ReadSeeker) {
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("ETag", `"`+digest+`"`)
-	http.ServeContent(w, r, "", time.Time{}, content)
+	const detail = "the content does not satisfy the header Range or If-Match; request it without them"
+	http.ServeContent(&problemWriter{ResponseWriter: w, detail: detail}, r, "", time.Time{}, content)
 }
 
 func imageOf(i controller.ImageUpload) api.Image {

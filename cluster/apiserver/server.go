@@ -130,7 +130,9 @@ func New(config Config) *Server {
 		refusals:    rate.Sometimes{First: 100, Interval: time.Second},
 	}
 	mux := http.NewServeMux()
-	s.register(s.audiences(newAPI(mux, config.Version)))
+	operations := newAPI(mux, config.Version)
+	s.register(s.audiences(operations))
+	publish(mux, operations.OpenAPI())
 	s.route(mux, "get-metrics", http.MethodGet, "/metrics", s.metrics().ServeHTTP)
 	s.route(mux, "join-stream", http.MethodGet, stream.Path+"{id}", forNode(s.joinStream))
 	s.route(mux, "read-blob", http.MethodGet, api.BlobPath+"{digest}", forNode(s.readBlob))
@@ -252,8 +254,11 @@ func tlsConfig(own func() (tls.Certificate, error), authorityOf func(tls.Certifi
 
 func newAPI(mux *http.ServeMux, version string) huma.API {
 	config := huma.DefaultConfig("ciao", version)
-	config.Info.Description = "Virtual machines, containers and processes of many tenants, each on its own isolated network."
-	config.DocsPath = "" // the page would load its code from elsewhere
+	config.Info.Description = "Virtual machines, containers and processes of many tenants, each on its own isolated network. " +
+		"Later releases may add fields and values to responses. A request with an unknown field is refused, even if its schema is open because responses use it too."
+	config.DocsPath = ""                            // the page would load its code from elsewhere
+	config.OpenAPIPath, config.SchemasPath = "", "" // publish serves these
+	config.OnAddOperation = append(config.OnAddOperation, addDefaultError)
 	config.CreateHooks = nil
 	config.Formats = strictFormats()
 	config.Transformers = []huma.Transformer{redactBody, noteBody}
@@ -262,7 +267,7 @@ func newAPI(mux *http.ServeMux, version string) huma.API {
 		"bearer":      {Type: "http", Scheme: "bearer", Description: "An API key, or the token of a session. It takes precedence over a client certificate."},
 	}
 	config.Security = []map[string][]string{{"certificate": {}}, {"bearer": {}}}
-	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
+	config.Components.Schemas = huma.NewMapRegistry(schemaPrefix, schemaName)
 	describeRules(config.Components.Schemas)
 	return humago.New(mux, config)
 }

@@ -386,36 +386,6 @@ func TestWatchBeginsWithResyncAndFollows(t *testing.T) {
 	t.Fatal("the watch ended without a change")
 }
 
-func TestOpenAPIDocument(t *testing.T) {
-	a := apiservertest.New(t)
-	status, text := rawCaller(t, a, a.Operator())("GET", "/openapi.json", "")
-	var document struct {
-		OpenAPI string `json:"openapi"`
-		Paths   map[string]map[string]struct {
-			OperationID string         `json:"operationId"`
-			Responses   map[string]any `json:"responses"`
-		} `json:"paths"`
-	}
-	if err := json.Unmarshal([]byte(text), &document); err != nil || status != 200 {
-		t.Fatalf("%d %v", status, err)
-	}
-	if !strings.HasPrefix(document.OpenAPI, "3.1.") {
-		t.Errorf("version = %s, want 3.1", document.OpenAPI)
-	}
-	operations := 0
-	for path, methods := range document.Paths {
-		for method, operation := range methods {
-			operations++
-			if operation.OperationID == "" || operation.Responses["default"] == nil && operation.Responses["401"] == nil {
-				t.Errorf("%s %s does not say what it answers: %+v", method, path, operation)
-			}
-		}
-	}
-	if operations < 25 {
-		t.Errorf("%d operations are described, want all of them", operations)
-	}
-}
-
 func TestSnapshotIsTheOperators(t *testing.T) {
 	a := apiservertest.New(t)
 	var out bytes.Buffer

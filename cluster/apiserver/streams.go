@@ -208,7 +208,7 @@ func (s *Server) accepted(ctx context.Context, abandon func(), serve func(contex
 			return
 		}
 		defer done()
-		user, err := stream.Accept(w, r)
+		user, err := stream.Accept(&problemWriter{ResponseWriter: w, detail: "the WebSocket handshake is not valid; use HTTP/1.1 and a client for RFC 6455"}, r)
 		if err != nil {
 			abandon()
 			return
