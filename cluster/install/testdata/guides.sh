@@ -124,12 +124,12 @@ page='ci.md'
 # job COMMIT runs in a new checkout, with the key and without the reader's login.
 job() (
   cp -r "$HOME/hello" "$WORK/$1"
-  export CIAO_API_KEY=$key HOME=$WORK/$1 GITHUB_SHA=$1
+  export CIAO_API_KEY=$key CIAO_CA_CERT=$ca HOME=$WORK/$1 GITHUB_SHA=$1
   cd "$HOME"
   follow '4. Run it'
 )
 follow '1. Create a key' '2. Describe the application' '3. Write the deployment script'
-key=$(<"$HOME/ci.key")
+key=$(<"$HOME/ci.key") ca=$(<"$HOME/ciao-ca.pem")
 job first
 job second
 echo 'CMD ["false"]' >>Dockerfile
@@ -142,4 +142,5 @@ curl -fsS https://hello.example.org/version | grep second
 job revoked &
 wait $! && code=0 || code=$?
 [ "$code" = 5 ]
+follow 'Use a login instead of a key'
 power_off one two three
