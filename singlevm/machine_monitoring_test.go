@@ -66,20 +66,20 @@ func unpackPrometheus(t *testing.T) {
 	}
 }
 
-// monitoringFiles copies the example with other addresses, and adds an operator's login file.
+// monitoringFiles copies the example with other addresses, and adds the CA and a key for metrics.
 func (m *machine) monitoringFiles(changes map[string]string) (directory string) {
 	m.Helper()
 	directory = m.TempDir()
 	l := layout{DefaultDirectory}
-	login := exec.Command(filepath.Join(m.programs, "ciao"), "create", "certificate", "prometheus", "--operator",
+	create := exec.Command(filepath.Join(m.programs, "ciao"), "create", "api-key", "prometheus", "--role", "metrics",
 		"--controller", hostAddress, "--cert", l.user(operatorName), "--ca-cert", l.userCA())
-	login.Dir = directory
-	if out, err := login.CombinedOutput(); err != nil {
-		m.Fatalf("%v: %s", err, out)
-	}
+	create.Stderr = os.Stderr
+	key, err := create.Output()
+	require.NoError(m, err)
+	require.NoError(m, os.WriteFile(filepath.Join(directory, "ciao-metrics.key"), key, 0o600))
 	for name, source := range map[string]string{
 		"prometheus.yml": "../examples/monitoring/prometheus.yml", "rules.yml": "../examples/monitoring/rules.yml",
-		"dashboard.json": "../examples/monitoring/dashboard.json", "alerts.yml": "testdata/alerts.yml",
+		"dashboard.json": "../examples/monitoring/dashboard.json", "alerts.yml": "testdata/alerts.yml", "ciao-ca.pem": l.userCA(),
 	} {
 		text, err := os.ReadFile(source)
 		require.NoError(m, err)

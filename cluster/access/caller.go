@@ -18,6 +18,7 @@ type Caller struct {
 	By           cluster.Credential
 	CredentialID string // a certificate's serial number, or the id of a session or API key
 	Operator     bool
+	OnlyMetrics  bool                    // an API key with the role metrics
 	Roles        map[string]cluster.Role // by tenant id
 	Expires      time.Time
 	// NeedsFactor has the ids of tenants that require a second factor which the user lacks, or ""
@@ -47,6 +48,9 @@ func (c Caller) Tenants() []string { return slices.Sorted(maps.Keys(c.Roles)) }
 // May reports whether the caller may call an operation for the tenant with that id. An empty tenant
 // stands for the whole cluster. Nobody may call an unknown operation.
 func (c Caller) May(operation, tenant string) bool {
+	if c.OnlyMetrics {
+		return operation == "get-metrics"
+	}
 	if issuesCredential[operation] && c.NeedsFactorIn(tenant) {
 		return false
 	}
@@ -78,6 +82,8 @@ func (c Caller) Check(operation, tenant string) error {
 func (c Caller) Lacks(level Level, tenant string) error {
 	var why string
 	switch role := c.RoleIn(tenant); {
+	case c.OnlyMetrics:
+		why = "this API key has the role metrics, so it can only read /metrics; use another key or a login"
 	case level == "" || level == Node || level == Peer:
 		why = "users cannot call this operation"
 	case c.By == "":

@@ -320,7 +320,7 @@ var least = map[string]Level{
 
 	// Routes that are not in the OpenAPI document
 	"get-openapi":       Authenticated,
-	"get-metrics":       Operator,
+	"get-metrics":       Operator, // or Caller.OnlyMetrics
 	"join-stream":       Node,
 	"read-node-secrets": Node,
 	"read-node-login":   Node,

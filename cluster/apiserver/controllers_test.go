@@ -153,7 +153,7 @@ func TestControllerGauges(t *testing.T) {
 }
 
 // expectRefusal checks what a controller answers while it cannot serve.
-func expectRefusal(t *testing.T, a *apiservertest.API, address, reason string, cause cluster.Cause) {
+func expectRefusal(t *testing.T, a *apiservertest.API, address, metricsKey, reason string, cause cluster.Cause) {
 	t.Helper()
 	as := func(certificate, token string) prober {
 		p := newProber(t, a, certificate, token)
@@ -181,6 +181,12 @@ func expectRefusal(t *testing.T, a *apiservertest.API, address, reason string, c
 	if response, text := operator.send("GET", "/metrics", ""); !strings.Contains(text, "\nciao_controller_serving 0\n") {
 		t.Errorf("the metrics: %s %.200s", response.Status, text)
 	}
+	if response, text := as("", metricsKey).send("GET", "/metrics", ""); !strings.Contains(text, "\nciao_controller_serving 0\n") {
+		t.Errorf("the metrics for a key: %s %.200s", response.Status, text)
+	}
+	if _, text := as("", "ciao_metrics_wrong").send("GET", "/metrics", ""); strings.Count(text, "# TYPE") > 1 {
+		t.Errorf("a wrong key gets %.200s", text)
+	}
 	if response, _ := as(a.Tenant(apiservertest.Blue), "").send("GET", "/metrics", ""); response.StatusCode == http.StatusOK {
 		t.Error("a tenant gets the metrics")
 	}
@@ -203,8 +209,9 @@ func TestWithoutAQuorum(t *testing.T) {
 	request := sure(http.NewRequestWithContext(ctx, "GET", "https://"+a.Address+api.Version+"/watch", nil))(t)
 	watch := sure(newProber(t, a, a.Operator(), "").transport.RoundTrip(request))(t)
 	defer watch.Body.Close()
+	key := sure(a.Client(a.Operator()).CreateAPIKey(ctx, api.CreateAPIKey{Name: "prometheus", Role: cluster.RoleMetrics}))(t)
 	a.SetQuorum(false)
-	expectRefusal(t, a, a.Address, "no quorum", cluster.CauseNoQuorum)
+	expectRefusal(t, a, a.Address, key.Key, "no quorum", cluster.CauseNoQuorum)
 	if _, err := io.ReadAll(watch.Body); err != nil || watch.StatusCode != http.StatusOK {
 		t.Errorf("the watch does not end: %s, %v", watch.Status, err)
 	}
@@ -230,7 +237,7 @@ func TestRefuse(t *testing.T) {
 			},
 		})
 	}()
-	expectRefusal(t, a, listener.Addr().String(), "upgrade this machine", cluster.CauseOutdated)
+	expectRefusal(t, a, listener.Addr().String(), "ciao_metrics_unchecked", "upgrade this machine", cluster.CauseOutdated)
 	stop()
 	require.NoError(t, <-ended)
 }

@@ -207,6 +207,8 @@ func accountOf(who access.Caller) string {
 	switch {
 	case who.Operator || who.By == "":
 		return ""
+	case who.OnlyMetrics:
+		return "key " + who.CredentialID
 	case len(who.Roles) == 0:
 		return "user " + who.User
 	}

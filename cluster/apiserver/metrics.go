@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/metrics"
 )
 
-// metrics serves what the controller counted, in the format of Prometheus, to operators.
+// metrics serves what the controller counted, in the format of Prometheus.
 func (s *Server) metrics() http.Handler {
 	return metrics.Handler(s.reportCounters, s.reportStore, s.reportControllers, s.reportStatus, s.reportCensus, s.reportServices, s.reportBackups, s.reportMoves, s.reportHostCertificates)
 }

@@ -8,8 +8,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/metrics"
 )
 
+const servingGauge = "ciao_controller_serving"
+
 func reportServing(r metrics.Report, serving bool) {
-	r.Gauge("ciao_controller_serving", "1 if this controller serves requests; 0 without a quorum or a usable store.")(number(serving))
+	r.Gauge(servingGauge, "1 if this controller serves requests; 0 without a quorum or a usable store.")(number(serving))
 }
 
 // reportControllers reports the leader's view of the controllers. Without a quorum that view may be

@@ -10,10 +10,12 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/metrics"
 )
 
@@ -29,8 +31,8 @@ type RefusalConfig struct {
 }
 
 // Refuse takes the place of a [Server] while a controller has no usable store, until ctx ends. It
-// serves api.ReportPath to controllers and /metrics to operators' certificates, and answers all
-// other requests with 503 and api.ElsewhereHeader. It closes the listener and all connections.
+// serves api.ReportPath to controllers and /metrics to Prometheus, and answers all other requests
+// with 503 and api.ElsewhereHeader. It closes the listener and all connections.
 func Refuse(ctx context.Context, listener net.Listener, c RefusalConfig) error {
 	server := &http.Server{
 		Handler:        c.handler(),
@@ -63,6 +65,10 @@ func (c RefusalConfig) handler() http.Handler {
 			writeJSON(w, c.Report(r.Context()))
 		case get && r.URL.Path == "/metrics" && isOperator(r):
 			gauges.ServeHTTP(w, r)
+		case get && r.URL.Path == "/metrics" && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer "+user.MetricsKeyPrefix):
+			// No key can be checked here, so it gets only what the 503 tells everybody.
+			w.Header().Set("Content-Type", "text/plain; version=0.0.4")
+			fmt.Fprintf(w, "# TYPE %[1]s gauge\n%[1]s 0\n", servingGauge)
 		default:
 			report := c.Report(r.Context())
 			why := fmt.Errorf("%w: %s", cluster.ErrUnavailable, cmp.Or(report.Reason, "this controller is starting; try again in a moment"))

@@ -32,11 +32,13 @@ func (s *session) createAPIKey() *cli.Command {
 		ArgsUsage: "NAME",
 		Usage:     "Create an API key for a program such as a CI job (owner)",
 		UsageText: `  ciao create api-key ci
-  ciao create api-key monitor --role viewer --valid-for 365d`,
+  ciao create api-key monitor --role viewer --valid-for 365d
+  ciao create api-key prometheus --role metrics`,
 		Description: `The key is printed only once. Use it by setting CIAO_API_KEY, CIAO_CONTROLLER and
-CIAO_CA_CERT_FILE. It can never do more than you can, and stops working when you lose access.`,
+CIAO_CA_CERT_FILE. It can never do more than you can, and stops working when you lose access.
+A key with the role metrics can only read the controllers' /metrics; an operator creates it.`,
 		Flags: []cli.Flag{
-			roleFlag(&role, "`ROLE`: viewer, member (default), owner or operator"),
+			roleFlag(&role, "`ROLE`: viewer, member (default), owner, operator or metrics", cluster.RoleMetrics),
 			&cli.DurationFlag{Name: "valid-for", Destination: &validFor, Usage: "`TIME` until it expires, at most 365d (default 90d)", Action: positive},
 		},
 		Action: s.granting(&role, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {

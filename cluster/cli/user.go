@@ -58,11 +58,11 @@ func roleFlag(role *cluster.Role, usage string, more ...cluster.Role) cli.Flag {
 	}}
 }
 
-// granting returns the action of a command that grants a role. The role operator is held in no
-// tenant, so it takes the operator's certificate and ignores the default tenant.
+// granting returns the action of a command that grants a role. The roles operator and metrics
+// belong to no tenant, so they take the operator's certificate and ignore the default tenant.
 func (s *session) granting(role *cluster.Role, do action) cli.ActionFunc {
 	return func(run *cli.Context) error {
-		if *role != cluster.RoleOperator {
+		if *role != cluster.RoleOperator && *role != cluster.RoleMetrics {
 			return s.owner(do)(run)
 		}
 		return s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {

@@ -25,7 +25,7 @@ const (
 	EnvTenant     = "CIAO_TENANT_ID"              // id or name of the tenant to act for
 )
 
-// Environment variables that have the content of a file in place of its path, as it is or in base64.
+// Environment variables that have a file's content in place of its path, as it is or in base64.
 const (
 	EnvClientCertText = "CIAO_CLIENT_CERT"
 	EnvAdminCertText  = "CIAO_ADMIN_CLIENT_CERT"
@@ -53,7 +53,7 @@ type Config struct {
 	// those of Controller, they are replaced by the ones that the cluster names, also in the saved
 	// Context.
 	Learned string
-	// CertificateText and CAText replace Certificate and CA with the content of those files, as it is
+	// CertificateText and CAText replace Certificate and CA with those files' content, as it is
 	// or in base64. CertificateText has a private key, and so may CAText, so do not log a Config.
 	CertificateText, CAText string
 }

@@ -47,5 +47,6 @@ var roleSummaries = map[cluster.Role]string{
 	cluster.RoleViewer:   "Sees what runs, but no logs or environments. Changes nothing.",
 	cluster.RoleMember:   "Creates, changes and deletes resources, reads logs and opens terminals.",
 	cluster.RoleOwner:    "Also manages the tenant's users, API keys and repositories, and reads its audit log.",
+	cluster.RoleMetrics:  "Reads the cluster's metrics, for Prometheus. Sees and changes nothing else.",
 	cluster.RoleOperator: "Manages the whole cluster, and has every right in every tenant.",
 }

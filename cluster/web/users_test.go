@@ -110,6 +110,7 @@ func TestOperatorsAPIKeys(t *testing.T) {
 	operator.Post("/api-keys/"+blues.ID+"/delete").Expect(t, http.StatusOK, "delete api-key "+blues.ID) // the name would mean the operator's
 	key, _ := operator.Client.APIKey(t.Context(), "ci")
 	operator.Post("/api-keys/"+key.ID+"/delete", "confirmed", "yes").Expect(t, http.StatusOK, "1–1 of 1", ">viewer<")
+	operator.Post("/new/api-key", "name", "scraper", "role", "metrics").Expect(t, http.StatusOK, "ciao_metrics_", "credentials_file")
 }
 
 func TestAuditPageEscapesAndFilters(t *testing.T) {

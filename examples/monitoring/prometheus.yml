@@ -9,9 +9,9 @@ scrape_configs:
 - job_name: ciao-controller
   scheme: https
   tls_config:
-    ca_file: prometheus.pem # an operator's login file has all three
-    cert_file: prometheus.pem
-    key_file: prometheus.pem
+    ca_file: ciao-ca.pem # a controller's /etc/ciao/pki/ca.pem
+  authorization:
+    credentials_file: ciao-metrics.key # from: ciao create api-key prometheus --role metrics
   static_configs:
   - targets: ["controller.example:8889"] # controller.address, of each controller
 

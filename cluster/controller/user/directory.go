@@ -83,6 +83,10 @@ const (
 	KeyPrefix        = "ciao_key_"
 	sessionPrefix    = "ciao_session_"
 	invitationPrefix = "ciao_invitation_"
+
+	// MetricsKeyPrefix makes older controllers refuse such a key, because they would take any key
+	// without a tenant for an operator's. The digest covers the prefix, so it cannot be exchanged.
+	MetricsKeyPrefix = "ciao_metrics_"
 )
 
 // newToken returns a token with 130 random bits, and its digest.

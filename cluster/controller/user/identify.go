@@ -61,7 +61,7 @@ func (d *Directory) lookUp(ctx context.Context, token string) (caller access.Cal
 		switch {
 		case strings.HasPrefix(token, sessionPrefix):
 			caller, seen, err = d.sessionCaller(r, digestOf(token))
-		case strings.HasPrefix(token, KeyPrefix):
+		case strings.HasPrefix(token, KeyPrefix), strings.HasPrefix(token, MetricsKeyPrefix):
 			caller, seen, err = d.keyCaller(r, digestOf(token))
 		default:
 			err = denied("the bearer token is not an API key, which begins with %s; create one with `ciao create api-key`", KeyPrefix)

@@ -58,7 +58,7 @@ func (d *Directory) DescribeKey(row state.APIKey) Key { return d.status(d.config
 // status derives what a key may do from what its creator may do now.
 func (d *Directory) status(r store.Reader, row state.APIKey) Key {
 	key := Key{APIKey: row}
-	limit, deleted := row.Role, false // the rights of a certificate without a user never change
+	limit, deleted := grantorOf(row.Role), false // the rights of a certificate without a user never change
 	if row.CreatorUser != "" {
 		user, err := state.Users.Get(r, row.CreatorUser)
 		creator := d.callerOf(r, user)
@@ -75,12 +75,20 @@ func (d *Directory) status(r store.Reader, row state.APIKey) Key {
 		key.Reason = "its creator's role was withdrawn"
 	case d.revoked(row.CreatorCertificate):
 		key.Reason = "the certificate that created it was revoked"
-	case limit.Includes(row.Role):
+	case limit.Includes(grantorOf(row.Role)):
 		key.CurrentRole = row.Role
 	default:
 		key.CurrentRole = limit
 	}
 	return key
+}
+
+// grantorOf returns the least role that may create a key with a role.
+func grantorOf(role cluster.Role) cluster.Role {
+	if role == cluster.RoleMetrics {
+		return cluster.RoleOperator
+	}
+	return role
 }
 
 func (d *Directory) revoked(serial string) bool {
@@ -106,11 +114,12 @@ func (d *Directory) keyCaller(r store.Reader, digest string) (caller access.Call
 		User:         key.CreatorUser,
 		By:           cluster.ByAPIKey,
 		CredentialID: key.ID,
-		Operator:     key.Tenant == state.Operator,
+		Operator:     key.CurrentRole == cluster.RoleOperator,
+		OnlyMetrics:  key.Role == cluster.RoleMetrics,
 		Expires:      key.Expires,
 		NeedsFactor:  d.needsFactor(r, creator),
 	}
-	if !caller.Operator {
+	if key.Tenant != state.Operator {
 		caller.Roles = map[string]cluster.Role{key.Tenant: key.CurrentRole}
 	}
 	return caller, key.Seen, nil
@@ -150,14 +159,22 @@ func touchKey(tx store.Tx, id string) error {
 // itself for ever.
 func (d *Directory) CreateKey(ctx context.Context, caller access.Caller, scope string, request KeyRequest) (created Key, err error) {
 	role := cmp.Or(request.Role, cluster.RoleMember)
-	if err := cmp.Or(manages(caller, scope), checkName(request.Name), checkGrant(caller, scope, role)); err != nil {
+	prefix := KeyPrefix
+	if role == cluster.RoleMetrics {
+		if prefix = MetricsKeyPrefix; !caller.Operator {
+			return created, caller.Lacks(access.Operator, scope)
+		}
+	}
+	if err := cmp.Or(manages(caller, scope), checkName(request.Name), checkGrant(caller, scope, grantorOf(role))); err != nil {
 		return created, err
 	}
 	switch {
 	case caller.By == cluster.ByAPIKey:
 		return created, fmt.Errorf("%w: an API key cannot create API keys; use a certificate or the web UI", cluster.ErrPermission)
-	case scope == state.Operator && role != cluster.RoleOperator:
-		return created, invalid("role", "%s is a role in a tenant; name the tenant with --tenant, or choose the role operator", role)
+	case scope == state.Operator && grantorOf(role) != cluster.RoleOperator:
+		return created, invalid("role", "%s is a role in a tenant; name the tenant with --tenant, or choose the role operator or metrics", role)
+	case scope != state.Operator && role == cluster.RoleMetrics:
+		return created, invalid("role", "the metrics cover the whole cluster; select no tenant")
 	case scope != state.Operator && role == cluster.RoleOperator:
 		return created, invalid("role", "operator is not a role in a tenant; select no tenant, or choose owner")
 	}
@@ -176,7 +193,7 @@ func (d *Directory) CreateKey(ctx context.Context, caller access.Caller, scope s
 	if row.Expires, err = keyExpiry(caller, row.Created, request.ValidFor); err != nil {
 		return created, err
 	}
-	token, digest := newToken(KeyPrefix)
+	token, digest := newToken(prefix)
 	row.Digest = digest
 	err = d.update(ctx, func(tx store.Tx) error {
 		if scope == state.Operator && count(state.APIKeys.OfCluster(tx), func(state.APIKey) bool { return true }) >= MaxOperatorKeys {

@@ -2,6 +2,7 @@ package user
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,5 +100,25 @@ func TestKeysStayInTheirScope(t *testing.T) {
 			f.want(nil, errOf(f.CreateKey(ctx, f.root, tenant, KeyRequest{Name: "ci"})))
 		}
 		f.want(cluster.ErrConflict, f.DeleteKey(ctx, f.root, state.Operator, "ci"))
+	})
+}
+
+func TestMetricsKey(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		request := KeyRequest{Name: "scraper", Role: cluster.RoleMetrics}
+		f.want(cluster.ErrPermission, errOf(f.CreateKey(t.Context(), f.active("ann@blue", owner).Caller, blue, request)))
+		f.want(cluster.ErrInvalid, errOf(f.CreateKey(t.Context(), f.root, blue, request)))
+
+		key := f.key(f.active("bob", operator).Caller, all, cluster.RoleMetrics)
+		caller := f.caller(key.Token)
+		for _, operation := range access.Operations() {
+			if may := caller.May(operation, all) || caller.May(operation, blue); may != (operation == "get-metrics") {
+				t.Errorf("the key may %s: %t", operation, may)
+			}
+		}
+		// An older controller looks up only tokens with KeyPrefix, and must not find this key.
+		f.ended(strings.Replace(key.Token, MetricsKeyPrefix, KeyPrefix, 1))
+		f.want(nil, f.setRole(f.root, all, "bob", ""))
+		f.ended(key.Token)
 	})
 }
