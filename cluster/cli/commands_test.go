@@ -78,6 +78,10 @@ func TestPortForward(t *testing.T) {
 	echoes(t, open)
 	refuses(t, 4, []string{"port-forward", "web", open[len("127.0.0.1:"):] + ":7"}, "cannot listen", "LOCAL:7")
 	refuses(t, 2, []string{"port-forward", "web", "53/udp"}, "TCP")
+	refuses(t, 2, typed("port-forward --stdio web 7 8"), "one PORT")
+	if said := ciao(t, typed("port-forward --stdio web 8")...); said.code == 0 || said.out != "" || !strings.Contains(said.err, "port 8 refused") {
+		t.Errorf("--stdio to a closed port: %+v", said)
+	}
 	refuses(t, 3, []string{"port-forward", "wob", "80"}, "did you mean web")
 }
 

@@ -16,22 +16,28 @@ import (
 
 func (s *session) portForward() *cli.Command {
 	var address string
+	var stdio bool
 	return &cli.Command{
 		Name: "port-forward", ArgsUsage: "NAME PORT…", Usage: "Forward local TCP ports to an instance or service, until Ctrl-C",
 		UsageText: `  ciao port-forward db 5432
   ciao port-forward web 8080:80 8443:443
-  ciao port-forward web-1 :80`,
+  ciao port-forward web-1 :80
+  ciao port-forward --stdio vm 22`,
 		Description: `PORT is the same number on both sides, LOCAL:PORT sets the local one, and :PORT picks a free one.
 Each connection to a service goes to one of its ready instances. The port need not be published,
 but the program must listen on the instance's address, not only on localhost.`,
 		BashComplete: s.complete(targets{}),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "address", Value: "localhost", Destination: &address, Usage: "listen on this IP `ADDRESS`; whoever reaches it gets in"},
+			&cli.BoolFlag{Name: "stdio", Destination: &stdio, Usage: "forward standard input and output instead, as a ProxyCommand of ssh"},
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			ports, err := parseForwards(args[1:])
 			if err != nil {
 				return err
+			}
+			if stdio && (len(ports) > 1 || strings.Contains(args[1], ":") || address != "localhost") {
+				return terminal.Usage("--stdio opens no local port; give one PORT, and no --address")
 			}
 			hosts, err := listenAddresses(address)
 			if err != nil {
@@ -40,6 +46,9 @@ but the program must listen on the instance's address, not only on localhost.`,
 			f, err := newForwarder(ctx, c, args[0], streams)
 			if err != nil {
 				return err
+			}
+			if stdio {
+				return f.Pipe(ctx, ports[0].Remote, streams.In)
 			}
 			return f.Run(ctx, hosts, ports)
 		}),
