@@ -53,6 +53,10 @@ func TestMachineCompose(t *testing.T) {
 	for _, p := range projects {
 		p.shows("migrated " + p.name)
 	}
+	const names = `{{.Label "ciao.tenant-name"}} {{.Label "ciao.project-name"}} {{.Label "ciao.service-name"}}`
+	if got := s.machine.run(exec.Command("docker", "ps", "--filter", "label=ciao.instance-name=east-db-1", "--format", names)); got.out != "blue east east-db\n" {
+		t.Errorf("the engine's labels of east-db-1: %+v", got)
+	}
 	s.passed("up")
 
 	before := s.generations()
