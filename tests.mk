@@ -37,7 +37,7 @@ TESTRUN = SUDO=$(call quote,$(SUDO)) bin/testrun -tier $(TIER) -kind $(KIND) -ru
   $(if $(SHARD),-shard $(SHARD)) $(if $(MINUTES),-minutes $(MINUTES)) $(if $(SLOTS),-slots $(SLOTS))
 # Installs what the selected tests need beyond the fast tier.
 SLOW = $(filter slow release,$(TIER))
-EXTRAS = $(if $(SLOW),--browser --firefox --ceph,$(if $(filter push,$(TIER)),$(if $(findstring browser,$(KIND)),--browser)))
+EXTRAS = $(if $(SLOW),--browser --firefox --ceph --ansible,$(if $(filter push,$(TIER)),$(if $(findstring browser,$(KIND)),--browser)))
 INSTALL_EXTRAS = $(if $(EXTRAS),bin/singlevm install --tests --no-start $(EXTRAS);) $(if $(SLOW),internal/tree/get-rclone; bin/ccloudvm setup --arch arm64;) mkdir -p bin/screenshots
 
 .PHONY: test

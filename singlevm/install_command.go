@@ -18,7 +18,7 @@ import (
 const engineStart = time.Minute
 
 func (c *commands) install() *cli.Command {
-	var tests, ceph, linters, browser, firefox, noStart bool
+	var tests, ceph, linters, browser, firefox, ansible, noStart bool
 	installer := packages.Installer{In: c.streams.In, Out: c.streams.Err}
 	return &cli.Command{
 		Name: "install", Usage: "Install the packages that a cluster needs, and start the Docker Engine",
@@ -29,6 +29,7 @@ func (c *commands) install() *cli.Command {
 			&cli.BoolFlag{Name: "linters", Destination: &linters, Usage: "also install the linters for ciao's scripts"},
 			&cli.BoolFlag{Name: "browser", Destination: &browser, Usage: "also install Chromium, for the tests of the web UI"},
 			&cli.BoolFlag{Name: "firefox", Destination: &firefox, Usage: "also install Firefox, for the tests of the web UI"},
+			&cli.BoolFlag{Name: "ansible", Destination: &ansible, Usage: "also install Ansible, for the test of its example"},
 			&cli.BoolFlag{Name: "no-start", Destination: &noStart, Usage: "do not start the Docker Engine"},
 			&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only print what would be done"},
 		},
@@ -47,6 +48,9 @@ func (c *commands) install() *cli.Command {
 				purpose |= packages.Ceph
 			}
 			needs := packages.For(purpose)
+			if ansible {
+				needs = append(needs, packages.AnsibleNeed())
+			}
 			if firefox {
 				needs = append(needs, packages.FirefoxNeed())
 			}
