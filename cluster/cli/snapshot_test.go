@@ -109,3 +109,16 @@ func TestSnapshotsAndRollbacks(t *testing.T) {
 		t.Errorf("the node keeps the snapshot: %v", err)
 	}
 }
+
+// The variable has the workload's value, so only the original's record can tell that it was given.
+func TestCopyKeepsTheVariablesOfItsOriginal(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	works(t, "apply", "-f", file(t, "workloads: [{name: db, kind: container, image: db, environment: {MODE: hunter2}, volumes: [{size_mib: 1, target: /data}]}]"))
+	works(t, typed("create instance db --name db --env MODE=hunter2 --wait")...)
+	works(t, typed("create snapshot monday --instance db --wait")...)
+	works(t, typed("create instance --from monday --name copy --wait")...)
+	if shown := works(t, "show", "instance", "copy"); !strings.Contains(shown, "MODE") || strings.Contains(shown, "hunter2") {
+		t.Errorf("want the variable's name without its value:\n%s", shown)
+	}
+}
