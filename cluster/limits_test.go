@@ -149,6 +149,8 @@ func limitsTable(c constants) string {
 	row("log of a job's container", text("driver/container.jobLogFiles")+" files of "+strings.Replace(text("driver/container.jobLogFileSize"), "m", " MB", 1))
 	row("log of a process", "2 files of "+size("driver/process.maxOutput"))
 	row("log of a VM", "2 files of "+size("driver/vm.maxOutput"))
+	row("[kept end](logs.md#previous-instances) of a log", count("launcher/logs.maxLines")+" lines, "+size("launcher/logs.maxLogBytes"))
+	row("kept logs of its tenant", count("controller/state.maxKeptLogs")+"; on one node "+size("launcher/logs.maxTenantBytes")+", and "+size("launcher/logs.maxNodeBytes")+" for all tenants")
 
 	of = "an image"
 	row("size", size("controller.DefaultMaxImage"), "`controller.max_image_mib`")

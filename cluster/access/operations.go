@@ -41,6 +41,9 @@ var least = map[string]Level{
 	"delete-instance":  Member,
 	"delete-instances": Member,
 	"read-logs":        Member, // programs print their passwords
+	"read-log":         Member,
+	"list-logs":        Viewer,
+	"get-log":          Viewer,
 	"exec":             Member,
 	"exec-detached":    Member,
 	"signal-instance":  Member,

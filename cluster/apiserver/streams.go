@@ -1,14 +1,10 @@
 package apiserver
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -19,21 +15,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
-type readLogs struct {
-	ForTenant
-	Named
-	Tail       int       `query:"tail" default:"-1" minimum:"-1" maximum:"1000000000" doc:"number of lines from the end; -1 returns all"`
-	Follow     bool      `query:"follow" doc:"follow the log until the instance exits"`
-	Since      time.Time `query:"since" doc:"begin at the first line that was printed at this time or later; applied after tail"`
-	Timestamps bool      `query:"timestamps" doc:"begin each line with its time in UTC (RFC 3339, nine decimals) and a space"`
-	Whole      bool      `query:"whole" doc:"fail at the end if some output may have been dropped, instead of marking gaps in the text"`
-	Trailer    bool      `query:"trailer" doc:"if the caller loses the right to the log, or a whole log is incomplete, do not abort the response, but end it with the problem as JSON in the trailer Ciao-Problem"`
-}
-
 func (s *Server) registerStreams(to audiences) {
-	logs := streaming("read-logs", "/instances/{ref}/logs", "Read an instance's log as plain text; an aborted response is incomplete")
-	logs.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{logType: {}}}}
-	register(s, to.tenants, logs, s.logs)
+	s.registerLogs(to)
 	register(s, to.tenants, socket("exec", "/instances/{ref}/exec", "Execute a command in an active instance, over a WebSocket", ""), s.exec)
 	register(s, to.tenants, socket("join-console", "/instances/{ref}/console", "Connect to the serial console of an active virtual machine, over a WebSocket",
 		"The stream ends when the machine stops, not at the end of the input. Only one caller can use a console at a time. "), s.console)
@@ -55,68 +38,6 @@ func streaming(id, path, summary string) huma.Operation {
 	op.Metadata = map[string]any{streamed: true}
 	op.Errors = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
 	return op
-}
-
-// logType is that of a log: what a program prints need not be text in UTF-8.
-const logType = "text/plain"
-
-func (s *Server) logs(ctx context.Context, in *readLogs) (*huma.StreamResponse, error) {
-	request := controller.LogsRequest{Lines: in.Tail, Follow: in.Follow, Since: in.Since, Timestamps: in.Timestamps, Whole: in.Whole}
-	callOf(ctx).repeating = request.Timed() // a client.LogCursor polls and resumes
-	node, err := s.config.Controller.OpenLogs(ctx, scopeOf(ctx), in.Ref, request)
-	if err != nil {
-		return nil, err
-	}
-	return &huma.StreamResponse{Body: func(answer huma.Context) {
-		_, w := humago.Unwrap(answer)
-		if request.Timed() {
-			w.Header().Set(stream.TimedHeader, "true")
-		}
-		s.printLogs(answer.Context(), w, node, in.Trailer)
-	}}, nil
-}
-
-// printLogs responds with what the node sends. An error after the first byte aborts the response,
-// because a client that has not asked for a trailer would take the log for complete.
-func (s *Server) printLogs(ctx context.Context, w http.ResponseWriter, node stream.Conn, trailer bool) {
-	log := &logWriter{ResponseController: http.NewResponseController(w), w: w}
-	// that of the request's body ends a request over HTTP/1.1; over HTTP/2 there is none
-	_ = log.SetReadDeadline(time.Time{})
-	_, err := stream.Attend(ctx, node, stream.Terminal{Output: log, Errors: log})
-	revoked := stream.Revoked(ctx)
-	switch {
-	case err == nil:
-		log.begin()
-	case !log.begun:
-		writeProblem(w, s.translate(ctx, cmp.Or(revoked, err)))
-	case trailer && (revoked != nil || errors.Is(err, cluster.ErrTooLarge)):
-		problem, _ := json.Marshal(s.translate(ctx, cmp.Or(revoked, err))) // it has only strings and numbers
-		w.Header().Set(http.TrailerPrefix+api.ProblemTrailer, string(problem))
-	default:
-		s.logger.Debug("log broken off", "caller", callerOf(ctx).Name, "error", err)
-		panic(http.ErrAbortHandler)
-	}
-}
-
-// logWriter writes an answer's header before the first of its body.
-type logWriter struct {
-	*http.ResponseController
-	w     http.ResponseWriter
-	begun bool
-}
-
-func (l *logWriter) begin() {
-	if !l.begun {
-		l.begun = true
-		l.w.Header().Set("Content-Type", logType)
-		l.w.WriteHeader(http.StatusOK)
-	}
-}
-
-func (l *logWriter) Write(data []byte) (int, error) {
-	l.begin()
-	n, err := l.w.Write(data)
-	return n, errors.Join(err, l.Flush())
 }
 
 // streamDescription is the protocol of package stream, for peers in other languages.

@@ -149,16 +149,29 @@ func listProjects(ctx context.Context, c *client.Client) (rows []projectRow, err
 }
 
 func (m *composer) logs() *cli.Command {
-	var logs client.Logs
+	var logs logRequest
 	flags := append(logFlags(&logs), ignoredFlags("no-color")...)
 	const usage = "Print the logs of services, merged in order of time"
-	return m.onServices("logs", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+	command := m.onServices("logs", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+		if logs.Previous {
+			return printListedLogs(ctx, p.Client, namesOf(selected, func(s api.Service) string { return "service/" + s.Name }), logs, streams)
+		}
 		var sources []logmerge.Source
 		for _, s := range selected {
 			sources = append(sources, logmerge.Service(s.ID))
 		}
-		return endOfLogs(logs, mergeLogs(ctx, p.Client, sources, logmerge.Options{Logs: logs}, streams))
+		return mergeLogs(ctx, p.Client, sources, logs.Options, streams)
 	})
+	ofServices, ofProject := command.Action, m.inProject(func(ctx context.Context, p *project.Project, _ []string, streams terminal.Streams) error {
+		return printListedLogs(ctx, p.Client, []string{"project/" + p.Name}, logs, streams)
+	})
+	command.Action = func(run *cli.Context) error {
+		if logs.Previous && !run.Args().Present() { // the project may be down, or get more services
+			return endOfLogs(logs.Logs, ofProject(run))
+		}
+		return endOfLogs(logs.Logs, ofServices(run))
+	}
+	return command
 }
 
 func indexFlag(into *int) cli.Flag {

@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/logmerge"
@@ -18,26 +21,49 @@ import (
 )
 
 func (s *session) logs() *cli.Command {
-	logs, requests := client.Logs{}, false
-	ofIngress := &cli.BoolFlag{Name: "requests", Destination: &requests, Usage: "print the newest HTTP requests of a service's routes instead"}
+	var logs logRequest
+	var all, requests bool
 	return &cli.Command{
-		Name: "logs", ArgsUsage: "INSTANCE…", Usage: "Print the logs of instances, services or jobs",
-		UsageText: "  ciao logs web-1 --tail 20\n  ciao logs web --since 10m --timestamps --follow\n  ciao logs job/report\n  ciao logs web --requests",
+		Name: "logs", ArgsUsage: "[INSTANCE…]", Usage: "Print the logs of instances, services, jobs or projects",
+		UsageText: `  ciao logs web-1 --tail 20
+  ciao logs web --since 10m --timestamps --follow
+  ciao logs project/shop --follow
+  ciao logs --all --follow -o json --cursor-file logs.cursor`,
 		Description: `With several instances, each line begins with a name. A service stands for its instances, and a
 job for those of its last run; their lines are merged in order of time. With --follow, instances
-that start later or restart are included. Write service/NAME or job/NAME if a name is ambiguous.`,
+that start later or restart are included. Write service/NAME or job/NAME if a name is ambiguous.
+--previous is implied by project/NAME, --all and --cursor-file.`,
 		BashComplete: s.completeAll(targets{jobs: true}),
-		Flags:        append(logFlags(&logs), ofIngress),
+		Flags: append(logFlags(&logs),
+			&cli.BoolFlag{Name: "all", Destination: &all, Usage: "print the logs of the whole tenant"},
+			&cli.BoolFlag{Name: "requests", Destination: &requests, Usage: "print the newest HTTP requests of a service's routes instead"}),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			if requests {
-				return endOfLogs(logs, printRequests(ctx, c, unique(args), logs, streams))
+			names := unique(args)
+			logs.Previous = logs.Previous || all || slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "project/") })
+			switch {
+			case !all && len(names) == 0:
+				return terminal.Usage("INSTANCE is missing; name an instance, a service, a job or project/NAME, or give --all")
+			case all && len(names) > 0:
+				return terminal.Usage("--all selects the whole tenant; leave out either it or the names")
+			case requests && (logs.Previous || logs.JSON):
+				return terminal.Usage("--requests takes one service, and only --follow, --tail and --since; leave the other flags out")
+			case requests:
+				return endOfLogs(logs.Logs, printRequests(ctx, c, names, logs.Logs, streams))
+			case logs.Previous:
+				return endOfLogs(logs.Logs, printListedLogs(ctx, c, names, logs, streams))
 			}
-			return endOfLogs(logs, printLogs(ctx, c, unique(args), logs, streams))
+			return endOfLogs(logs.Logs, printLogs(ctx, c, names, logs.Options, streams))
 		}),
 	}
 }
 
-func logFlags(logs *client.Logs) []cli.Flag {
+// logRequest has the flags that `ciao logs` and `ciao compose logs` share.
+type logRequest struct {
+	logmerge.Options
+	cursorFile string
+}
+
+func logFlags(logs *logRequest) []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "keep printing new output until they exit, or until Ctrl-C"},
 		&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES` of each instance, or all"},
@@ -46,6 +72,19 @@ func logFlags(logs *client.Logs) []cli.Flag {
 			return err
 		}},
 		&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Destination: &logs.Timestamps, Usage: "begin each line with its time in UTC"},
+		&cli.BoolFlag{Name: "previous", Destination: &logs.Previous, Usage: "include instances that were replaced or deleted in the last day"},
+		&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "text", Usage: "`FORMAT` of each line: text or json", Action: func(_ *cli.Context, format string) error {
+			if logs.JSON = format == "json"; !logs.JSON && format != "text" {
+				return terminal.Usage("--output %q is not a format of logs; use text or json", format)
+			}
+			return nil
+		}},
+		&cli.StringFlag{Name: "cursor-file", TakesFile: true, Usage: "continue where this `FILE` says, and keep it up to date", Action: func(_ *cli.Context, name string) error {
+			if logs.cursorFile, logs.Previous = name, true; name == "" {
+				return terminal.Usage("--cursor-file is empty; name a file")
+			}
+			return nil
+		}},
 	}
 }
 
@@ -79,12 +118,17 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, terminal.Usage("--since %q is neither a duration, such as 10m, nor a time, such as 2026-01-31T08:00:00Z", text)
 }
 
-func printLogs(ctx context.Context, c *client.Client, names []string, logs client.Logs, streams terminal.Streams) error {
+func printLogs(ctx context.Context, c *client.Client, names []string, logs logmerge.Options, streams terminal.Streams) error {
 	var sources []target
 	var plain []api.Instance
 	var problem error
 	for _, name := range names {
 		source, err := targets{jobs: true}.find(ctx, c, name)
+		if errors.Is(err, cluster.ErrNotFound) {
+			if kept, _, _ := namedLogs(name)(ctx, c); len(kept) > 0 {
+				err = fmt.Errorf("%w: %s has been deleted; add --previous to read the end of its log", cluster.ErrNotFound, name)
+			}
+		}
 		if problem, sources = also(problem, err), append(sources, source); source.instance != nil {
 			plain = append(plain, *source.instance)
 		}
@@ -92,18 +136,18 @@ func printLogs(ctx context.Context, c *client.Client, names []string, logs clien
 	switch {
 	case problem != nil:
 		return problem
-	case len(plain) < len(sources):
+	case len(plain) < len(sources) || logs.JSON:
 		merged := make([]logmerge.Source, len(sources))
 		for n, source := range sources {
 			if merged[n], problem = source.logSource(); problem != nil {
 				return problem
 			}
 		}
-		return mergeLogs(ctx, c, merged, logmerge.Options{Logs: logs}, streams)
+		return mergeLogs(ctx, c, merged, logs, streams)
 	case len(plain) == 1:
-		return c.Logs(ctx, plain[0].ID, logs, streams.Out)
+		return c.Logs(ctx, plain[0].ID, logs.Logs, streams.Out)
 	}
-	return logsOfSeveral(ctx, c, plain, logs, streams.Out)
+	return logsOfSeveral(ctx, c, plain, logs.Logs, streams.Out)
 }
 
 // logsOfSeveral prints one log after the other, or follows all at the same time.

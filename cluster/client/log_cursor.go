@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/url"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -24,6 +25,10 @@ type LogCursor struct {
 	Instance string    // id
 	Tail     int       // of the first request; negative is all
 	Since    time.Time // of the first request
+	// Log, if set, is the id of an [api.Log], and replaces Instance. The cursor then also reads
+	// what the node has kept of replaced containers, and returns the line [stream.Gap] if the node
+	// has dropped the line at its position.
+	Log string
 
 	// A node begins at the first line that is not older than since. So the position is the newest
 	// time so far, and the number of bytes read from the start of the first line with that time.
@@ -32,6 +37,21 @@ type LogCursor struct {
 	offset  int
 	midLine bool
 	last    time.Time // of the last line
+}
+
+// LogPosition is the place in a log up to which a cursor has returned lines.
+type LogPosition struct {
+	Time    time.Time `json:"time,omitzero"`
+	Offset  int       `json:"offset,omitempty"`
+	MidLine bool      `json:"mid_line,omitempty"`
+}
+
+// Position returns the cursor's position. While Read emits a line, it is the one after that line.
+func (l *LogCursor) Position() LogPosition { return LogPosition{l.newest, l.offset, l.midLine} }
+
+// Resume continues at the position of another cursor of the same log.
+func (l *LogCursor) Resume(p LogPosition) {
+	l.begun, l.newest, l.last, l.offset, l.midLine = true, p.Time, p.Time, p.Offset, p.MidLine
 }
 
 // LogMode says how far a LogCursor reads.
@@ -62,7 +82,11 @@ func (l *LogCursor) request(ctx context.Context, c *Client, logs Logs, mode LogM
 	defer r.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { w.CloseWithError(c.readLog(ctx, l.Instance, logs, w)) }()
+	path := "instances/" + url.PathEscape(l.Instance) + "/logs"
+	if l.Log != "" {
+		path = "logs/" + url.PathEscape(l.Log) + "/text"
+	}
+	go func() { w.CloseWithError(c.copyLog(ctx, path, logs, w)) }()
 	err := l.parse(bufio.NewReaderSize(r, 64<<10), mode, emit)
 	if err != io.EOF {
 		return err
@@ -80,17 +104,19 @@ func (l *LogCursor) parse(in *bufio.Reader, mode LogMode, emit func(LogLine)) er
 	if err != nil {
 		return err
 	}
-	if at, _ := time.Parse(stream.Timestamp, string(first)); !at.Equal(l.newest) {
-		l.offset, l.midLine = 0, false // that line has been rotated away
-	} else if _, err := in.Discard(l.offset); err != nil {
-		return err
+	at, _ := time.Parse(stream.Timestamp, string(first))
+	lost := l.offset > 0 && !at.Equal(l.newest) // that line has been rotated away
+	if !lost {
+		if _, err := in.Discard(l.offset); err != nil {
+			return err
+		}
 	}
 	for {
 		text, err := in.ReadSlice('\n')
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) && (err != io.EOF || len(text) == 0) {
 			return err
 		}
-		size, continues := len(text), l.midLine
+		size, continues := len(text), l.midLine && !lost
 		if !continues {
 			var failure error
 			if l.last, failure = time.Parse(stream.Timestamp, string(text[:min(size, stampSize)])); failure != nil {
@@ -99,6 +125,15 @@ func (l *LogCursor) parse(in *bufio.Reader, mode LogMode, emit func(LogLine)) er
 			text = text[stampSize:]
 		}
 		held := err == io.EOF && mode == FinishedLines
+		if held && (l.begun || l.Tail < 0) {
+			return err // its time may be the present, and so later than that of an unread line
+		}
+		if lost {
+			l.offset, l.midLine, lost = 0, false, false
+			if l.Log != "" && string(text) != stream.Gap+"\n" {
+				emit(LogLine{l.last, stream.Gap})
+			}
+		}
 		if !l.begun || l.last.After(l.newest) {
 			l.begun, l.newest, l.offset = true, l.last, 0
 		}

@@ -41,3 +41,26 @@ func TestCursorResumesAnywhere(t *testing.T) {
 		}
 	}
 }
+
+func TestCursorMarksWhatItMissed(t *testing.T) {
+	line := func(second int64, text string) string {
+		return time.Unix(second, 0).UTC().Format(stream.Timestamp) + text
+	}
+	for name, c := range map[string]struct{ first, second, want string }{
+		"rotated":            {line(1, "a\n"), line(5, "e\n"), "a|" + stream.Gap + "|e|"},
+		"marked by the node": {line(1, "a\n"), line(4, stream.Gap+"\n") + line(5, "e\n"), "a|" + stream.Gap + "|e|"},
+		"unfinished line":    {line(1, "a\n") + line(9, "b"), line(1, "a\n") + line(2, "bc\n"), "a|bc|"},
+	} {
+		var at LogPosition
+		got := ""
+		for _, response := range []string{c.first, c.second} {
+			l := LogCursor{Log: "id"}
+			l.Resume(at)
+			l.parse(bufio.NewReader(strings.NewReader(response)), FinishedLines, func(line LogLine) { got += line.Text + "|" })
+			at = l.Position()
+		}
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}

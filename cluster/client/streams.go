@@ -36,8 +36,26 @@ func (c *Client) Logs(ctx context.Context, ref string, logs Logs, out io.Writer)
 	return c.readLog(ctx, ref, logs, out)
 }
 
-// readLog copies one response.
+// LogFilter selects logs by names, which may be those of deleted resources. Empty fields match all.
+// Instance may also be an id.
+type LogFilter struct{ Project, Service, Job, Instance string }
+
+// ListLogs lists the logs of instances, including the kept ones of those that were replaced, moved
+// or deleted. Read them with a [LogCursor].
+func (c *Client) ListLogs(ctx context.Context, f LogFilter) ([]api.Log, error) {
+	logs, err := all[api.Log](ctx, c, "logs", values("project", f.Project, "service", f.Service, "job", f.Job, "instance", f.Instance))
+	if noSuchRoute(err) {
+		return nil, c.tooOld("lists of logs")
+	}
+	return logs, err
+}
+
 func (c *Client) readLog(ctx context.Context, ref string, logs Logs, out io.Writer) error {
+	return c.copyLog(ctx, "instances/"+url.PathEscape(ref)+"/logs", logs, out)
+}
+
+// copyLog copies one response.
+func (c *Client) copyLog(ctx context.Context, path string, logs Logs, out io.Writer) error {
 	query := values("tail", strconv.Itoa(logs.Tail), "follow", strconv.FormatBool(logs.Follow), "trailer", "true")
 	if logs.Whole {
 		query.Set("whole", "true")
@@ -48,7 +66,7 @@ func (c *Client) readLog(ctx context.Context, ref string, logs Logs, out io.Writ
 	if !logs.Since.IsZero() {
 		query.Set("since", logs.Since.UTC().Format(time.RFC3339Nano))
 	}
-	response, err := c.send(ctx, http.MethodGet, "instances/"+url.PathEscape(ref)+"/logs", query, nil)
+	response, err := c.send(ctx, http.MethodGet, path, query, nil)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -23,18 +22,6 @@ const MaxStreams = 64
 // of the line of a request.
 const maxCommand = 32 << 10
 
-// LogsRequest is how a log is to be read.
-type LogsRequest struct {
-	Lines      int       // from the end; negative is all
-	Follow     bool      // go on until the instance ends
-	Since      time.Time // leave out earlier lines; zero is none
-	Timestamps bool      // begin each line with its time
-	Whole      bool      // all lines, and an error at the end if some may have been dropped
-}
-
-// Timed reports whether the request needs the times of lines.
-func (r LogsRequest) Timed() bool { return r.Timestamps || !r.Since.IsZero() }
-
 // ExecRequest is a command to be executed.
 type ExecRequest struct {
 	Command []string
@@ -44,31 +31,6 @@ type ExecRequest struct {
 
 	User, Directory string   // if set, they replace the instance's
 	Environment     []string // NAME=VALUE
-}
-
-// OpenLogs asks an instance's node for its log. The caller reads the node's messages, and closes
-// the connection.
-func (c *Controller) OpenLogs(ctx context.Context, scope, ref string, request LogsRequest) (stream.Conn, error) {
-	instance, err := c.Instance(ctx, scope, ref)
-	if err != nil {
-		return nil, err
-	}
-	switch {
-	case request.Whole && (request.Timed() || request.Lines >= 0):
-		return nil, fmt.Errorf("%w: whole cannot be combined with tail, since or timestamps", cluster.ErrInvalid)
-	case instance.Node == "" && instance.State == cluster.Exited:
-		return nil, fmt.Errorf("%w: the log of instance %s was deleted when its node was evacuated or lost", cluster.ErrConflict, instance.Name)
-	case instance.Node == "" || instance.State == cluster.Pending || instance.State == cluster.Scheduled:
-		return nil, fmt.Errorf("%w: instance %s is %s and has printed nothing yet; read its log when it is active", cluster.ErrConflict, instance.Name, instance.State)
-	case instance.State == cluster.Missing:
-		return nil, nodeMissing(instance)
-	}
-	if request.Timed() {
-		// Sub saturates where UnixNano would overflow.
-		since := max(0, int64(request.Since.Sub(time.Unix(0, 0))))
-		return c.open(ctx, instance, payload.OpenStream{TimedLogs: &payload.TimedLogs{Lines: request.Lines, Follow: request.Follow, Since: since, Timestamps: request.Timestamps}})
-	}
-	return c.open(ctx, instance, payload.OpenStream{Logs: &payload.Logs{Lines: request.Lines, Follow: request.Follow, Whole: request.Whole}})
 }
 
 // OpenExec has an instance's node execute a command. The caller joins the connection with the
@@ -155,13 +117,18 @@ func nodeMissing(i cluster.Instance) error {
 	return fmt.Errorf("%w: instance %s is missing: its node is unreachable; `ciao list events` shows since when", cluster.ErrConflict, i.Name)
 }
 
-// open asks the node to join a stream, and waits until it has.
+// open is offerTo for an instance that no other activity has reserved.
 func (c *Controller) open(ctx context.Context, instance cluster.Instance, open payload.OpenStream) (stream.Conn, error) {
-	if c.address == "" {
-		return nil, fmt.Errorf("%w: nodes cannot reach this controller: an operator must set controller.address in the cluster file", cluster.ErrUnavailable)
-	}
 	if err := state.InstanceActivities(c.View(), instance).Refuse(state.OpStream); err != nil {
 		return nil, err
+	}
+	return c.offerTo(ctx, instance, open)
+}
+
+// offerTo asks the instance's node to join a stream, and waits until it has.
+func (c *Controller) offerTo(ctx context.Context, instance cluster.Instance, open payload.OpenStream) (stream.Conn, error) {
+	if c.address == "" {
+		return nil, fmt.Errorf("%w: nodes cannot reach this controller: an operator must set controller.address in the cluster file", cluster.ErrUnavailable)
 	}
 	o, err := c.streams.offer(instance.Node, allowanceOf(instance.Tenant, open))
 	if err != nil {

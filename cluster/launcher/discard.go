@@ -70,6 +70,7 @@ func (j *job) discardCarrier(ctx context.Context) error {
 			return cmp.Or(j.driver.Stop(ctx, r.ID, 0), driver.Classify(err))
 		}
 	}
+	j.keepLog(ctx)
 	if err := j.driver.Delete(ctx, r.ID); err != nil || config.Restored == nil {
 		return err
 	}

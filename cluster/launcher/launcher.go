@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/launcher/logs"
 	"github.com/ciaocloud/ciao/cluster/launcher/space"
 	"github.com/ciaocloud/ciao/cluster/payload"
 )
@@ -56,6 +57,8 @@ type Launcher struct {
 
 	reach reach
 	space *space.Monitor // nil if nothing is measured
+
+	keptLogs *logs.Keeper
 
 	controller    atomic.Pointer[string] // host:port of the leader, as last heard
 	statsInterval atomic.Int64           // see payload.RequestInventory
@@ -108,6 +111,7 @@ func (l *Launcher) Run(ctx context.Context) (err error) {
 	if l.maintenance, err = readMaintenance(l.config.Directory); err != nil {
 		return err
 	}
+	l.keptLogs = logs.Open(filepath.Join(l.config.Directory, "kept-logs"))
 	life, end := context.WithCancel(ctx)
 	defer l.group.Wait()
 	defer end()
@@ -138,6 +142,7 @@ func (l *Launcher) work(ctx context.Context) {
 	l.group.Go(func() { l.watchMounts(ctx) })
 	l.group.Go(func() { l.deliver(ctx) })
 	l.group.Go(func() { l.sample(ctx) })
+	l.group.Go(func() { l.keptLogs.Run(ctx) })
 	if l.config.Mover != nil {
 		l.group.Go(l.config.Mover.Run)
 	}

@@ -272,6 +272,9 @@ func (j *job) instance() driver.Instance {
 		ID: r.ID, Generation: r.Generation, Name: r.Name, Tenant: r.Tenant, Kind: r.Kind, Spec: *r.Spec,
 		Privileged: r.Privileged, Grants: r.Grants, Root: r.Root, Owners: r.Owners, Directory: j.launcher.records.path(r.ID),
 	}
+	if r.Kind == cluster.KindContainer {
+		instance.KeepLog = j.keepLog
+	}
 	if r.Kind == cluster.KindContainer && j.launcher.config.Login != nil {
 		instance.Login = j.login
 	}

@@ -68,6 +68,9 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 	if o.Ingress != nil {
 		return 0, l.serveIngress(ctx, *o.Ingress, ends)
 	}
+	if o.TimedLogs != nil {
+		return 0, l.timedLogs(ctx, o.Instance, *o.TimedLogs, ends.Output)
+	}
 	d, err := l.driverOf(o.Instance)
 	if err != nil {
 		return 0, err
@@ -89,8 +92,6 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 			lines = driver.WholeLog
 		}
 		return 0, logger.Logs(ctx, o.Instance, lines, o.Logs.Follow, ends.Output)
-	case o.TimedLogs != nil:
-		return 0, timedLogs(ctx, d, o.Instance, *o.TimedLogs, ends.Output)
 	case o.Pull != nil:
 		return 0, l.pull(ctx, o)
 	case o.Copy != nil:

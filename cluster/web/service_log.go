@@ -49,10 +49,10 @@ func (l mergedLog) members(ctx context.Context) ([]api.Instance, error) {
 }
 
 // source is a logmerge.Source.
-func (l mergedLog) source(ctx context.Context, _ *client.Client) ([]api.Instance, bool, error) {
+func (l mergedLog) source(ctx context.Context, _ *client.Client) ([]api.Log, bool, error) {
 	all, err := l.members(ctx)
 	all = slices.DeleteFunc(all, func(i api.Instance) bool { return l.instance != "" && i.Name != l.instance })
-	return all[:min(len(all), maxMerged)], false, err
+	return logmerge.Of(all[:min(len(all), maxMerged)]...), false, err
 }
 
 // print writes the lines that contain find.

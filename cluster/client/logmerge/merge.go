@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,49 +29,17 @@ const (
 
 	// New lines wait at least this long for earlier ones, unless there are mergeBytes.
 	mergeWindow = 300 * time.Millisecond
-	logRetry    = time.Second // before the log of an instance that should be running is read again
-	lastRetries = 5           // of an unreachable log that will not grow
+	logRetry    = time.Second      // before the log of an instance that should be running is read again
+	lastRetries = 5                // of an unreachable log that will not grow
+	slowestPoll = 10 * time.Second // of a log that stays quiet or unreachable
 )
-
-// Options say which lines are printed, and where.
-type Options struct {
-	client.Logs
-	Out io.Writer
-	// Warn receives the problems that do not end the logs, one at a time.
-	Warn func(text string)
-	// End, if it is closed while the logs are followed, makes Print read them once more and return.
-	End <-chan struct{}
-	// Format, if set, returns the text of a line with its line feed, or "" to skip it. It is called
-	// concurrently. instance is a name, padded to the length of the longest.
-	Format func(instance string, line client.LogLine) string
-	// Backlog, if set, keeps only the newest of the lines that exist at the start, and so needs no
-	// temporary file.
-	Backlog *Backlog
-}
-
-// Backlog bounds a number of lines.
-type Backlog struct {
-	Lines, Bytes int
-	// Cut is set before the first line is printed, if older ones were left out.
-	Cut bool
-}
-
-func (o Options) format(instance string, line client.LogLine) string {
-	switch {
-	case o.Format != nil:
-		return o.Format(instance, line)
-	case o.Timestamps:
-		return instance + " | " + line.Time.Format(stream.Timestamp) + line.Text + "\n"
-	}
-	return instance + " | " + line.Text + "\n"
-}
 
 // merger prints the logs of a changing set of instances in order of time.
 type merger struct {
 	client  *client.Client
 	sources []Source
 	logs    Options
-	readers map[string]*logReader // by instance id
+	readers map[string]*logReader // by id
 
 	lines              lineSorter
 	following, polling *semaphore.Weighted
@@ -83,9 +50,11 @@ type merger struct {
 // logReader reads the log of one instance.
 type logReader struct {
 	cursor   client.LogCursor
-	instance atomic.Pointer[api.Instance]
+	log      atomic.Pointer[api.Log]
 	changed  chan struct{} // closed when the instance is gone or will not start again
 	order    int64         // of its last line
+	lines    int           // read so far
+	complete time.Time     // the log's Ended, once it has been read after that
 }
 
 // Print prints the logs of the sources' instances. Each line begins with its instance's name.
@@ -106,6 +75,9 @@ func Print(ctx context.Context, c *client.Client, sources []Source, logs Options
 	if err != nil {
 		return err
 	}
+	if c := logs.Cursor; c != nil {
+		return m.resume(ctx, c, members)
+	}
 	problem := m.readEarlier(ctx, members)
 	if err := cmp.Or(m.lines.printEarlier(ctx), problem); err != nil || !logs.Follow {
 		return err
@@ -113,11 +85,42 @@ func Print(ctx context.Context, c *client.Client, sources []Source, logs Options
 	return m.follow(ctx)
 }
 
-func (m *merger) members(ctx context.Context) (all []api.Instance, over bool, err error) {
+// resume prints what a cursor file has not recorded. Lines are printed as they arrive, so that an
+// interruption repeats few of them, and an unreachable node does not hold the others up.
+func (m *merger) resume(ctx context.Context, c *CursorFile, members []api.Log) (err error) {
+	if !c.fresh {
+		m.logs.Tail, m.logs.Since = -1, time.Time{}
+	}
+	for _, name := range c.retain(members) {
+		m.warn("the log of %s is no longer kept, so its last lines may be missing", name)
+	}
+	m.lines.live, m.lines.limit = true, cursorBytes
+	m.lines.printed = func(lines []mergedLine) error { return c.advance(ctx, m.logs.Out, lines) }
+	if m.logs.Follow {
+		for _, member := range members {
+			m.add(member, m.logs.Tail)
+		}
+		err = m.follow(ctx)
+	} else {
+		err = m.readEarlier(ctx, members)
+	}
+	if failure := m.lines.printDue(true); failure != nil {
+		return failure
+	}
+	return cmp.Or(c.save(ctx, m.logs.Out), err)
+}
+
+func (m *merger) warn(format string, args ...any) {
+	m.warning.Lock()
+	defer m.warning.Unlock()
+	m.logs.Warn(fmt.Sprintf(format, args...))
+}
+
+func (m *merger) members(ctx context.Context) (all []api.Log, over bool, err error) {
 	over, seen := true, map[string]bool{}
 	for _, source := range m.sources {
 		members, ended, err := source(ctx, m.client)
-		if errors.Is(err, cluster.ErrNotFound) {
+		if errors.Is(err, cluster.ErrNotFound) && !m.logs.Previous {
 			continue
 		}
 		if err != nil {
@@ -131,36 +134,60 @@ func (m *merger) members(ctx context.Context) (all []api.Instance, over bool, er
 		}
 	}
 	for _, member := range all {
-		m.width.Store(max(m.width.Load(), int64(len(member.Name))))
+		m.width.Store(max(m.width.Load(), int64(len(m.logs.nameOf(member)))))
 	}
-	sorting.Sort(all, nouns.ByName(nouns.Instances.Name))
-	return all, over, nil
+	sorting.Sort(all, nouns.ByName(m.logs.nameOf))
+	if m.logs.JSON && !m.logs.Previous {
+		err = m.nameOwners(ctx, all)
+	}
+	return all, over, err
 }
 
-func (m *merger) add(instance api.Instance, tail int) *logReader {
-	r := &logReader{cursor: client.LogCursor{Instance: instance.ID, Tail: tail, Since: m.logs.Since}, changed: make(chan struct{}, 1)}
-	r.instance.Store(&instance)
-	m.readers[instance.ID] = r
+// nameOwners adds the names of tenants and projects, which instances do not have.
+func (m *merger) nameOwners(ctx context.Context, members []api.Log) error {
+	listed, err := m.client.ListLogs(ctx, client.LogFilter{})
+	byInstance := map[string]api.Log{}
+	for _, l := range listed {
+		byInstance[l.Instance] = l
+	}
+	for n, member := range members {
+		members[n].TenantName, members[n].Project = byInstance[member.Instance].TenantName, byInstance[member.Instance].Project
+	}
+	return err
+}
+
+func (m *merger) add(l api.Log, tail int) *logReader {
+	if !m.readable(l) {
+		tail = -1
+	}
+	r := &logReader{cursor: client.LogCursor{Instance: l.Instance, Tail: tail, Since: m.logs.Since}, changed: make(chan struct{}, 1)}
+	if m.logs.Previous {
+		r.cursor.Log = l.ID
+	}
+	if at, found := m.logs.Cursor.find(l.ID); found {
+		r.cursor.Resume(at.LogPosition)
+		r.complete = at.Complete
+	}
+	r.log.Store(&l)
+	m.readers[l.ID] = r
 	return r
 }
 
 // readEarlier reads what was printed so far. One unreachable log does not hide the others.
-func (m *merger) readEarlier(ctx context.Context, members []api.Instance) (problem error) {
+func (m *merger) readEarlier(ctx context.Context, members []api.Log) (problem error) {
 	var reading errgroup.Group
 	reading.SetLimit(logReaders)
 	failures := make([]error, len(members))
 	for i, member := range members {
-		tail, mode := m.logs.Tail, client.WholeLog
-		if !hasLog(member) {
-			m.add(member, -1)
+		r, mode := m.add(member, m.logs.Tail), client.WholeLog
+		if !m.readable(member) {
 			continue
 		}
-		if m.logs.Follow {
+		if m.logs.Follow || m.logs.Cursor != nil && printing(member.State) {
 			mode = client.FinishedLines
 		}
-		r := m.add(member, tail)
 		reading.Go(func() error {
-			if failures[i] = m.read(ctx, r, mode); errors.Is(failures[i], cluster.ErrConflict) && m.hasMoved(ctx, member) {
+			if failures[i] = m.read(ctx, r, member, mode); errors.Is(failures[i], cluster.ErrConflict) && m.hasMoved(ctx, member) {
 				failures[i] = nil
 			}
 			return nil
@@ -169,185 +196,75 @@ func (m *merger) readEarlier(ctx context.Context, members []api.Instance) (probl
 	_ = reading.Wait()
 	for i, err := range failures {
 		// An instance that is being created or deleted has no log.
-		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !(m.logs.Follow && client.Temporary(err)) && problem == nil {
-			problem = fmt.Errorf("the log of %s is missing: %w", members[i].Name, err)
+		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !(m.logs.Follow && m.waitsFor(err)) && problem == nil {
+			problem = fmt.Errorf("the log of %s is missing: %w", m.logs.nameOf(members[i]), err)
 		}
 	}
 	return problem
 }
 
-// hasLog reports whether a node has begun to start an instance.
-func hasLog(i api.Instance) bool {
-	return i.Node != "" && i.State != cluster.Pending && i.State != cluster.Scheduled
+// readable reports whether a node may have some of a log: it has begun to start the instance, or
+// may have kept the lines of an earlier start.
+func (m *merger) readable(l api.Log) bool {
+	return l.Node != "" && (l.State != cluster.Pending && l.State != cluster.Scheduled || m.logs.Previous && l.Generation > 1)
+}
+
+// waitsFor reports whether following goes on despite an error of one log. A stream of all logs
+// outlasts every fault of a node, but not the loss of the right to read it.
+func (m *merger) waitsFor(err error) bool {
+	return client.Temporary(err) || m.logs.Previous && err != nil && !errors.Is(err, cluster.ErrPermission)
 }
 
 // hasMoved reports whether an instance has been started anew since it was listed, or is gone. Its
 // log may then have been refused in between, when it had none.
-func (m *merger) hasMoved(ctx context.Context, listed api.Instance) bool {
-	now, err := m.client.Instance(ctx, listed.ID)
+func (m *merger) hasMoved(ctx context.Context, listed api.Log) bool {
+	if m.logs.Previous {
+		return false
+	}
+	now, err := m.client.Instance(ctx, listed.Instance)
 	if err != nil {
 		return errors.Is(err, cluster.ErrNotFound)
 	}
-	return now.State != cluster.Missing && (!hasLog(now) || now.Generation != listed.Generation || !now.Changed.Equal(listed.Changed))
+	return now.State != cluster.Missing && (now.State != listed.State || now.Generation != listed.Generation || now.Node != listed.Node)
 }
 
 // read passes the new lines of a log to the sorter.
-func (m *merger) read(ctx context.Context, r *logReader, mode client.LogMode) error {
+func (m *merger) read(ctx context.Context, r *logReader, l api.Log, mode client.LogMode) (err error) {
+	ended := !l.Ended.IsZero()
+	if ended && r.complete.Equal(l.Ended) {
+		return nil
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	name := r.instance.Load().Name
-	return r.cursor.Read(ctx, m.client, mode, func(line client.LogLine) {
-		r.order = max(r.order, line.Time.UnixNano())
-		text := m.logs.format(fmt.Sprintf("%-*s", int(m.width.Load()), name), line)
-		if text != "" && m.lines.add(mergedLine{r.order, text}) != nil {
+	pass := func(text string) {
+		line := mergedLine{order: r.order, text: text}
+		if m.logs.Cursor != nil {
+			line.after = &place{id: l.ID, Name: m.logs.nameOf(l), LogPosition: r.cursor.Position(), Complete: r.complete}
+		}
+		if (text != "" || line.after != nil) && m.lines.add(line) != nil {
 			cancel() // the next print returns the error
 		}
-	})
-}
-
-// readNew follows a running instance's log if a stream is free. Otherwise it waits for its turn,
-// and reads what has been printed so far.
-func (m *merger) readNew(ctx context.Context, r *logReader, running bool) error {
-	if running && m.following.TryAcquire(1) {
-		defer m.following.Release(1)
-		return m.read(ctx, r, client.FollowLog)
 	}
-	if err := m.polling.Acquire(ctx, 1); err != nil {
-		return err
+	emit := func(line client.LogLine) {
+		r.order, r.lines = max(r.order, line.Time.UnixNano()), r.lines+1
+		pass(m.logs.format(l, int(m.width.Load()), line))
 	}
-	defer m.polling.Release(1)
-	if running {
-		return m.read(ctx, r, client.FinishedLines)
+	if !ended || !l.Ended.Before(m.logs.Since) {
+		err = r.cursor.Read(ctx, m.client, mode, emit)
 	}
-	return m.read(ctx, r, client.WholeLog)
-}
-
-// follow prints new lines until all sources are over.
-func (m *merger) follow(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var reading, printer sync.WaitGroup
-	printer.Go(func() {
-		for tick := time.Tick(mergeWindow); ctx.Err() == nil; {
-			select {
-			case <-tick:
-				if err := m.lines.printDue(false); err != nil {
-					cancel(err)
-				}
-			case <-ctx.Done():
-			}
-		}
-	})
-	start := func(r *logReader) {
-		reading.Go(func() {
-			if err := m.followOne(ctx, r); err != nil {
-				cancel(err)
-			}
-		})
+	if ended && nodeLacks(err) {
+		err = nil
+		emit(client.LogLine{Time: l.Ended, Text: stream.Gap})
 	}
-	for _, r := range m.readers {
-		start(r)
-	}
-	err := m.track(ctx, start)
-	if err != nil {
-		cancel(err)
-	}
-	m.update(nil, nil)
-	reading.Wait()
-	err = context.Cause(ctx)
-	cancel(nil)
-	printer.Wait()
-	if failure := m.lines.printDue(true); err == nil {
-		return failure
+	if err == nil {
+		r.complete = l.Ended
+		pass("")
 	}
 	return err
 }
 
-// track follows the changes of the sources until they are over, or until End is closed.
-func (m *merger) track(ctx context.Context, start func(*logReader)) error {
-	look := func() (bool, error) {
-		members, over, err := m.members(ctx)
-		if err == nil {
-			m.update(members, start)
-		}
-		return over, err
-	}
-	watching, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		select {
-		case <-m.logs.End:
-			cancel()
-		case <-watching.Done():
-		}
-	}()
-	err := m.client.OnChange(watching, []string{api.ChangeInstance, "service", "job"}, look)
-	if watching.Err() != nil && ctx.Err() == nil {
-		_, err = look()
-	}
-	return err
-}
-
-// update starts readers for new instances, and tells the others what has changed.
-func (m *merger) update(members []api.Instance, start func(*logReader)) {
-	present := map[string]bool{}
-	for _, now := range members {
-		present[now.ID] = true
-		r := m.readers[now.ID]
-		if r == nil {
-			start(m.add(now, -1))
-		} else if was := r.instance.Swap(&now); was.State != now.State || was.Generation != now.Generation || was.Restarts != now.Restarts {
-			select {
-			case r.changed <- struct{}{}:
-			default:
-			}
-		}
-	}
-	for id, r := range m.readers {
-		if !present[id] {
-			close(r.changed)
-			delete(m.readers, id)
-		}
-	}
-}
-
-// followOne reads an instance's log after each change, and once more when changes have ended.
-func (m *merger) followOne(ctx context.Context, r *logReader) error {
-	for more, failures := true, 0; ; {
-		instance := *r.instance.Load()
-		var err error
-		if hasLog(instance) {
-			err = m.readNew(ctx, r, more && printing(instance))
-		}
-		unreachable := client.Temporary(err) && !errors.Is(err, cluster.ErrNotFound)
-		if failures++; !unreachable {
-			failures = 0
-		}
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case err != nil && !client.Temporary(err), !more && failures > lastRetries:
-			return fmt.Errorf("the log of %s is incomplete: %w", instance.Name, err)
-		case !more && !unreachable:
-			return nil
-		case failures == lastRetries && more:
-			m.warning.Lock()
-			m.logs.Warn(fmt.Sprintf("waiting for the log of %s: %v", instance.Name, err))
-			m.warning.Unlock()
-		}
-		var retry <-chan time.Time
-		if unreachable || printing(instance) {
-			retry = time.After(logRetry * time.Duration(1+min(failures, lastRetries)/2))
-		}
-		changed := r.changed
-		if !more {
-			changed = nil
-		}
-		select {
-		case _, more = <-changed:
-		case <-retry:
-		case <-ctx.Done():
-			return nil
-		}
-	}
+// nodeLacks tells a log that its node has dropped from one that the caller may no longer see.
+func nodeLacks(err error) bool {
+	problem, ok := errors.AsType[*api.Problem](err)
+	return ok && errors.Is(err, cluster.ErrNotFound) && problem.Kind == ""
 }

@@ -11,14 +11,16 @@ import (
 )
 
 const (
-	mergeBytes   = 16 << 20 // of lines in memory
-	lineOverhead = 48       // bytes of memory that a line takes besides its text
+	mergeBytes   = 16 << 20  // of lines in memory
+	cursorBytes  = 256 << 10 // the same with a cursor file
+	lineOverhead = 48        // bytes of memory that a line takes besides its text
 )
 
 // mergedLine is a line as it is printed.
 type mergedLine struct {
 	order int64 // Unix nanoseconds; never before that of the instance's previous line
 	text  string
+	after *place // of its log, for a cursor file
 }
 
 // lineSorter prints lines in order of time, in bounded memory. It holds all lines back until
@@ -27,6 +29,8 @@ type lineSorter struct {
 	out     io.Writer
 	limit   int      // of size
 	backlog *Backlog // if set, earlier lines beyond it are dropped instead of spilled
+	// printed, if set, gets the lines that have been written to out
+	printed func([]mergedLine) error
 
 	mu      sync.Mutex
 	pending []mergedLine
@@ -124,5 +128,8 @@ func (s *lineSorter) print(all bool) {
 			out.WriteString(line.text)
 		}
 	}
-	s.pending, s.failure = later, cmp.Or(s.failure, out.Flush())
+	if s.failure = cmp.Or(s.failure, out.Flush()); s.failure == nil && s.printed != nil {
+		s.failure = s.printed(s.pending[:len(s.pending)-len(later)])
+	}
+	s.pending = later
 }

@@ -14,7 +14,7 @@ func TestLineSorterSpills(t *testing.T) {
 	s := lineSorter{out: &out, limit: 10 * lineOverhead}
 	for instance := range 3 {
 		for n := range 40 {
-			if err := s.add(mergedLine{int64(n / 2), fmt.Sprintln(instance, n)}); err != nil || s.size >= s.limit {
+			if err := s.add(mergedLine{order: int64(n / 2), text: fmt.Sprintln(instance, n)}); err != nil || s.size >= s.limit {
 				t.Fatalf("holds %d bytes: %v", s.size, err)
 			}
 		}
@@ -45,7 +45,7 @@ func TestBacklogKeepsTheNewestLinesWithoutAFile(t *testing.T) {
 		s := lineSorter{out: &out, limit: 2 * c.backlog.Bytes, backlog: &c.backlog}
 		for _, instance := range "abc" {
 			for n := range 100 {
-				if err := s.add(mergedLine{int64(n), fmt.Sprintf("%c%02d ", instance, n)}); err != nil || s.size >= s.limit {
+				if err := s.add(mergedLine{order: int64(n), text: fmt.Sprintf("%c%02d ", instance, n)}); err != nil || s.size >= s.limit {
 					t.Fatalf("%s: holds %d bytes: %v", name, s.size, err)
 				}
 			}

@@ -35,7 +35,8 @@ func Start(r store.Reader, i cluster.Instance, controller string) payload.Start 
 	}
 	body.Grants = grantsOf(r, i)
 	if i.Kind == cluster.KindContainer {
-		body.Owners = ownersOf(r, i, tenant)
+		body.Owners = state.OwnersOf(r, i)
+		body.Owners.Tenant = tenant.Name
 	}
 	if i.Image != nil {
 		body.Image = &payload.Image{Content: *i.Image, Controller: controller}
@@ -44,17 +45,6 @@ func Start(r store.Reader, i cluster.Instance, controller string) payload.Start 
 		body.SecretsAt = controller
 	}
 	return body
-}
-
-func ownersOf(r store.Reader, i cluster.Instance, tenant cluster.Tenant) cluster.OwnerNames {
-	names := cluster.OwnerNames{Tenant: tenant.Name}
-	if s := state.Services.Peek(r, i.Service); s != nil {
-		names.Project, names.Service = s.Spec.Project, s.Name
-	}
-	if j := state.Jobs.Peek(r, i.Job); j != nil {
-		names.Project, names.Job = j.Spec.Project, j.Name
-	}
-	return names
 }
 
 // grantsOf returns those of an instance's grants that its tenant has on its node.

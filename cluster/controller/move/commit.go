@@ -59,9 +59,15 @@ func commit(tx store.Tx, m *cluster.Move, c moveSet, result task.Result) error {
 		return switchStorage(tx, *m, c)
 	}
 	explanation, now := "an operator moved it from node "+nodeName(tx, m.From), time.Now().UTC()
+	var left []cluster.Instance
 	err := errors.Join(
 		state.SerializeTenant(tx, m.Tenant),
-		edit(tx, state.Instances, m.Instances, func(i *cluster.Instance) bool { arrive(i, *m, now); i.Explanation = explanation; return true }),
+		edit(tx, state.Instances, m.Instances, func(i *cluster.Instance) bool {
+			left = append(left, *i)
+			arrive(i, *m, now)
+			i.Explanation = explanation
+			return true
+		}),
 		edit(tx, state.Instances, idsOf(state.Instances, c.unplaced), func(*cluster.Instance) bool { return true }),
 		edit(tx, state.Volumes, m.Volumes, func(v *cluster.Volume) bool {
 			v.Node, v.Token, v.Arriving = m.To, state.NextToken(*v), m.ID
@@ -82,7 +88,7 @@ func commit(tx store.Tx, m *cluster.Move, c moveSet, result task.Result) error {
 	if warning := c.scratchWarning(); warning != "" {
 		err = tell(tx, *m, cluster.Warning, "DataDiscarded", "In the move of "+m.Name+", "+warning+".")
 	}
-	return errors.Join(err, tell(tx, *m, cluster.Info, "Moved", message+"."))
+	return errors.Join(err, tell(tx, *m, cluster.Info, "Moved", message+"."), state.KeepLogs(tx, left))
 }
 
 // arrive records an instance on the target. One that has moved live stays active and keeps its

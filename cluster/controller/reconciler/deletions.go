@@ -68,6 +68,7 @@ func (keep retention) ofInstance(view store.Reader, node, id string) payload.Dis
 		keep = keep.ofCopy(view, i, node)
 	}
 	disposal := keep.disposal(err != nil || state.KeepsOwnData(i, time.Duration(keep)))
+	disposal.PurgeLog = i.Purge
 	disposal.Pinned = err == nil && !disposal.Purge && hasReturned(view, i, node)
 	return disposal
 }

@@ -130,6 +130,11 @@ func putInstance(tx store.Tx, before, after cluster.Instance) error {
 	if after.Node == "" {
 		discarded = state.DiscardEvent(before, "it has left its node")
 	}
+	if after.Node != before.Node {
+		if err := state.KeepLog(tx, before); err != nil {
+			return err
+		}
+	}
 	return errors.Join(state.PutEvent(tx, changeEvent(before, after)), state.PutEvent(tx, discarded), state.Instances.Put(tx, after))
 }
 
@@ -143,6 +148,7 @@ func removeInstance(tx store.Tx, i cluster.Instance) error {
 		state.ReleasePorts(tx, i),
 		state.DetachInstanceIPs(tx, i.ID),
 		state.LeaveVolumes(tx, i),
+		state.KeepLog(tx, i),
 		state.Instances.Remove(tx, i),
 		state.PutEvent(tx, state.InstanceEvent(i, cluster.Info, "Deleted", "Instance "+i.Name+" was deleted.")))
 }
@@ -152,5 +158,5 @@ func removeInstance(tx store.Tx, i cluster.Instance) error {
 // share. A transaction that turns out too large is split.
 const (
 	reportCost = 2
-	removeCost = 4
+	removeCost = 5
 )

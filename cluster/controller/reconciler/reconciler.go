@@ -303,12 +303,15 @@ func (r *Reconciler) untilNext() time.Duration {
 	return max(0, time.Until(next))
 }
 
-// trim removes the oldest events beyond the limits after each round, until ctx ends. It has its own
+// trimLogsEvery is the least time between two scans of the kept logs.
+const trimLogsEvery = 30 * time.Second
+
+// trim removes old events and kept logs after each round, until ctx ends. It has its own
 // goroutine, because instances must not wait for it.
 func (r *Reconciler) trim(ctx context.Context, rounds <-chan struct{}) {
 	keep := state.DefaultRetention()
 	keep.Each.Rows = int64(r.maxEvents)
-	for {
+	for logsDue := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -317,6 +320,12 @@ func (r *Reconciler) trim(ctx context.Context, rounds <-chan struct{}) {
 		begun := time.Now()
 		if err := state.TrimEvents(ctx, r.store, keep); err != nil && ctx.Err() == nil {
 			r.log.Warn("cannot remove old events", slog.Any("error", err))
+		}
+		if begun.After(logsDue) {
+			logsDue = begun.Add(trimLogsEvery)
+			if err := state.TrimLogs(ctx, r.store, begun); err != nil && ctx.Err() == nil {
+				r.log.Warn("cannot forget old logs", slog.Any("error", err))
+			}
 		}
 		// It reads the totals of all nodes and tenants, so it runs less often if they are many.
 		_ = wait.Sleep(ctx, min(time.Second, 100*time.Since(begun)))

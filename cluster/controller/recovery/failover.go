@@ -105,6 +105,7 @@ func (s *step) displace(id, reason string) error {
 		err = errors.Join(err, state.Volumes.Put(s.tx, v))
 	}
 	discarded, moved := state.DiscardEvent(i, reason), state.InstanceEvent(i, cluster.Warning, "FailedOver", state.Clip(message))
+	err = errors.Join(err, state.KeepLog(s.tx, i))
 	state.LeaveNode(&i)
 	s.reschedule(&i, reason)
 	if i.Displaced = i.State == cluster.Pending; i.Displaced || i.Member.Restarting {

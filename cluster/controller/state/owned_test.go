@@ -81,6 +81,7 @@ func TestRowsOfTenantsAreNouns(t *testing.T) {
 		Usages.Name():           "DeleteTenant deletes it",
 		EarlierSources.Name():   "package secret bounds them, and DeleteTenant deletes them",
 		Subnets.Name():          "the reconciler removes them after their CNCIs",
+		KeptLogs.Name():         "TrimLogs bounds and removes them",
 		Events.Name():           "they expire",
 		DeletedKeys.Name():      "package user bounds and sweeps them",
 		Audit.Name():            "package audit trims them",

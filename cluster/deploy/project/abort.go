@@ -50,9 +50,9 @@ func (p *Project) Output(files *compose.Project, services []string) (_ logmerge.
 			}
 		}
 	}
-	return func(ctx context.Context, c *client.Client) ([]api.Instance, bool, error) {
+	return func(ctx context.Context, c *client.Client) ([]api.Log, bool, error) {
 		all, err := c.Instances(ctx, client.InstanceFilter{Labels: []string{cluster.ComposeProjectLabel + "=" + p.Name}})
-		return where(all, func(i api.Instance) bool { return slices.Contains(names, i.Service) }), false, err
+		return logmerge.Of(where(all, func(i api.Instance) bool { return slices.Contains(names, i.Service) })...), false, err
 	}, since
 }
 

@@ -107,6 +107,9 @@ func (d *Driver) retire(ctx context.Context, instance driver.Instance, found con
 	if err := d.syncEngine(ctx); err != nil {
 		return classify(doing, err)
 	}
+	if instance.KeepLog != nil {
+		instance.KeepLog(ctx)
+	}
 	return classify(doing, d.remove(ctx, instance.ID, found.ID, false, keepVolumes))
 }
 

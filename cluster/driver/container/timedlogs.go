@@ -27,6 +27,9 @@ func (d *Driver) TimedLogs(ctx context.Context, id string, q driver.LogQuery, em
 			chunks = append(chunks, driver.LogChunk{Time: r.parsedTime(), Text: append(text, s.add(u.records[i:i+1], u.after)...)})
 			text, last = nil, r.time
 		}
+		if len(chunks) > 0 {
+			chunks[0].Rotated = u.doubtful && !u.missed
+		}
 		if !q.Follow {
 			chunks = append(chunks, driver.LogChunk{Time: time.Now(), Text: s.unfinished(u.before, u.after)})
 		}

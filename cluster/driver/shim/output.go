@@ -142,9 +142,9 @@ func (r *reader) more() (chunks []driver.LogChunk, err error) {
 	}
 	at := slices.IndexFunc(files, func(file *os.File) bool { return sameFile(file, r.file) })
 	// After two rotations nothing tells whether there were more.
-	gap := r.file != nil && at < 0
+	gap, full := r.file != nil && at < 0, r.file == nil && len(files) > 1
 	if r.whole { // the same goes for a rotation before the first look
-		r.incomplete, gap = r.incomplete || gap || r.file == nil && len(files) > 1, false
+		r.incomplete, gap = r.incomplete || gap || full, false
 	}
 	for _, file := range files[at+1:] {
 		if err != nil {
@@ -157,6 +157,9 @@ func (r *reader) more() (chunks []driver.LogChunk, err error) {
 			next[0].Text, gap = slices.Concat([]byte("\n"+Missed), next[0].Text), false
 		}
 		chunks = append(chunks, next...)
+	}
+	if len(chunks) > 0 {
+		chunks[0].Rotated = full
 	}
 	return chunks, err
 }

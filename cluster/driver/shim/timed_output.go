@@ -50,7 +50,7 @@ func LastChunks(chunks []driver.LogChunk, lines int) []driver.LogChunk {
 		skip, chunks = skip-len(chunks[0].Text), chunks[1:]
 	}
 	if chunks = slices.Clone(chunks); len(chunks) > 0 {
-		chunks[0].Text = chunks[0].Text[skip:]
+		chunks[0].Text, chunks[0].Rotated = chunks[0].Text[skip:], chunks[0].Rotated && skip == 0
 	}
 	return chunks
 }
