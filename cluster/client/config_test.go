@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
 )
@@ -56,4 +57,12 @@ func TestErrorsOmitMisplacedSecrets(t *testing.T) {
 			t.Errorf("%+v: got %v, want %q without the secret", config, err, want)
 		}
 	}
+}
+
+func TestMissingCAIsNamed(t *testing.T) {
+	c, err := client.New(client.Config{Controller: apiservertest.New(t).Address, APIKey: "k"})
+	must(t, err)
+	defer c.Close()
+	_, err = c.Caller(t.Context())
+	wants(t, err, cluster.ErrPermission, client.EnvCAText, "empty or unset")
 }

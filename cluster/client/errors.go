@@ -129,6 +129,9 @@ func (c *Client) untrusted(address string, err *tls.CertificateVerificationError
 	case c.config.Origin != "" && (!c.config.ca().given() || c.config.CA == c.config.Certificate && c.config.CAText == c.config.CertificateText):
 		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); it is not the cluster of %s, or was set up again: ask an operator for a new login file",
 			address, err.Err, c.config.Origin)
+	case !c.config.ca().given():
+		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w), because %s and %s are empty or unset; set one to the cluster's CA, and check %s",
+			address, err.Err, EnvCAText, EnvCA, EnvController)
 	default:
 		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); check %s, and that %s is that cluster's CA",
 			address, err, c.config.source(EnvController), c.config.caVariable())
