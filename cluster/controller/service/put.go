@@ -167,12 +167,12 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 }
 
 // specChanges lists the keys of the spec that differ. Spelling out a default changes nothing,
-// except for on_lost: replace, which then also covers instances with data, and on_lost: wait, which
-// prevents a failover.
+// except for on_lost: replace, which then also covers instances with data; on_lost: wait, which
+// prevents a failover; and on_failure, whose default depends on how an update fails.
 func specChanges(old, s cluster.Service) []string {
 	return slices.DeleteFunc(state.Differences(old.Spec, s.Spec), func(key string) bool {
 		return key == "depends_on" && slices.EqualFunc(old.Spec.DependsOn, s.Spec.DependsOn, sameDependency) ||
-			key == "update" && len(state.Differences(old.Policy(), s.Policy())) == 0 ||
+			key == "update" && old.Spec.Update.OnFailure == s.Spec.Update.OnFailure && len(state.Differences(old.Policy(), s.Policy())) == 0 ||
 			key == "on_lost" && old.Lost() == cluster.WaitForLost && s.Lost() == cluster.WaitForLost && s.Current.Spec.Kind == cluster.KindVM
 	})
 }
