@@ -43,6 +43,16 @@ clients: ## Build the ciao client for macOS, Windows and Linux in bin/clients/OS
 # A version that begins with a digit and grows, for package managers.
 PACKAGE_VERSION = $(or $(patsubst v%,%,$(shell git describe --tags --exact-match 2>/dev/null)),0.0.$(shell git show -s --format=%ct)+$(shell git rev-parse --short HEAD))
 
+PROVIDER := cluster/opentofu
+BUILD_PROVIDER = $(GO) build -C $(PROVIDER) $(QUICK) -ldflags '$(LDFLAGS)' -o "$$PWD/bin/terraform-provider-ciao"
+PLUGINS ?= $(HOME)/.terraform.d/plugins
+
+.PHONY: provider
+provider: ## Build the OpenTofu provider, and install it into your local plugin directory
+	@$(BUILD_PROVIDER)
+	@to="$(PLUGINS)/ciao.localhost/ciaocloud/ciao/$(firstword $(subst +, ,$(PACKAGE_VERSION)))/$$($(GO) env GOOS)_$$($(GO) env GOARCH)"; \
+	mkdir -p "$$to" && install bin/terraform-provider-ciao "$$to/" && echo "installed in $$to; now run: tofu init -upgrade"
+
 # What each architecture's packages recommend for VMs, as in internal/arch.
 vms.amd64 = DEB_QEMU=qemu-system-x86 DEB_UEFI=ovmf RPM_QEMU=qemu-system-x86-core RPM_UEFI=edk2-ovmf
 vms.arm64 = DEB_QEMU=qemu-system-arm DEB_UEFI=qemu-efi-aarch64 RPM_QEMU=qemu-system-aarch64-core RPM_UEFI=edk2-aarch64
@@ -85,7 +95,7 @@ ciao-vm: deps build ## Create a development VM, bring a cluster up in it and pro
 	  '  bin/ccloudvm delete ciao                       remove it'
 
 .PHONY: bench
-bench: test-deps chromium build bin/testmachine test-images ## Measure; the figures and the method are in docs/develop/performance.md
+bench: test-deps test-tofu chromium build bin/testmachine test-images ## Measure; the figures and the method are in docs/develop/performance.md
 	@SUDO="$(SUDO)" singlevm/bench/run
 
 .PHONY: clean

@@ -16,6 +16,8 @@ check: ## Run the linters, and check imports, generated text and released names
 	@for target in darwin/arm64 windows/amd64 linux/arm64; do $(BUILD_CLIENT) -o /dev/null ./cluster/cmd/ciao; done
 	@GOARCH=arm64 $(GO) build $(QUICK) $(PROGRAMS)
 	@$(STATICCHECK) -tags browser ./...
+	@staticcheck=$$($(GO) tool -n -modfile=internal/tree/tools.mod staticcheck); cd $(PROVIDER); \
+	$(GO) mod tidy -diff; $(GO) vet $(QUICK) .; "$$staticcheck" .; $(GO) $(TEST) -count=1 .
 	@{ hash shellcheck perl mypy tsc && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
 	@internal/tree/lint-scripts
 	@$(GO) tool -modfile=.ci/tools.mod actionlint .github/workflows/*.yml
@@ -38,7 +40,8 @@ TESTRUN = SUDO=$(call quote,$(SUDO)) bin/testrun -tier $(TIER) -kind $(KIND) -ru
 # Installs what the selected tests need beyond the fast tier.
 SLOW = $(filter slow release,$(TIER))
 EXTRAS = $(if $(SLOW),--browser --firefox --ceph --ansible,$(if $(filter push,$(TIER)),$(if $(findstring browser,$(KIND)),--browser)))
-INSTALL_EXTRAS = $(if $(EXTRAS),bin/singlevm install --tests --no-start $(EXTRAS);) $(if $(SLOW),internal/tree/get-rclone; bin/ccloudvm setup --arch arm64;) mkdir -p bin/screenshots
+GET_TOFU = internal/tree/get-program tofu; $(BUILD_PROVIDER)
+INSTALL_EXTRAS = $(if $(EXTRAS),bin/singlevm install --tests --no-start $(EXTRAS);) $(if $(SLOW),internal/tree/get-program rclone; $(GET_TOFU); bin/ccloudvm setup --arch arm64;) mkdir -p bin/screenshots
 
 .PHONY: test
 test: TIER ?= $(if $(value RUN)$(filter-out ./...,$(PKG)),push,fast)
@@ -102,12 +105,13 @@ fuzz: ## Run each fuzz target for FUZZTIME (1m)
 .PHONY: vulncheck
 vulncheck: ## Look for known vulnerabilities in the code that the programs call
 	@$(GO) tool -modfile=.ci/tools.mod govulncheck $(PROGRAMS)
+	@$(GO) tool -modfile=.ci/tools.mod govulncheck -C $(PROVIDER) .
 
 .PHONY: screenshot
 screenshot: chromium ## Renew the README's screenshot of the web UI
 	@REQUIRE=browser $(GO) $(TEST) -tags browser -count=1 ./cluster/web/browsertest -run '^TestScreenshotForTheREADME$$' -readme "$$PWD/docs/images/web.png"
 
-.PHONY: test-deps bin/testmachine test-images test-rclone chromium firefox
+.PHONY: test-deps bin/testmachine test-images test-rclone test-tofu chromium firefox
 # Tests have their own Docker Engines, so the machine's is not started.
 test-deps: build
 	@bin/singlevm install --tests --no-start
@@ -127,7 +131,8 @@ test-images: build
 bin/pebble: cluster/controller/acme/acmetest/tools.mod
 	@$(GO) build $(QUICK) -ldflags '-s -w' -modfile=$< -o $@ github.com/letsencrypt/pebble/v2/cmd/pebble && touch $@
 
-test-rclone: ; @internal/tree/get-rclone
+test-rclone: ; @internal/tree/get-program rclone
+test-tofu: ; @$(GET_TOFU)
 chromium: build ; @bin/singlevm install --browser --no-start
 firefox: build ; @bin/singlevm install --firefox --no-start
 

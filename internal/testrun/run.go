@@ -49,6 +49,9 @@ func (r *runner) command(ctx context.Context, j job) *exec.Cmd {
 	env := []string{require.TierVariable + "=" + tier.String(), require.Variable + "=" + needs}
 	args := []string{"go", "test", "-json", "-vet=off", "-tags=browser", "-count=1", "-shuffle=on", "-p=6", "-parallel=4",
 		"-toolexec=env GOGC=400 GOMEMLIMIT=1GiB", "-timeout=" + cmp.Or(timeout, "20m"), "-run=" + pattern}
+	if first.directory != "" {
+		args = slices.Insert(args, 2, "-C", first.directory)
+	}
 	switch first.kind {
 	case kindRace:
 		// Without GORACE, each program that a test starts would sleep for a second at its end.

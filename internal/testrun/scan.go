@@ -10,6 +10,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,6 +38,7 @@ type pkg struct {
 
 	tier, race require.Tier // the lowest tier of its tests, and of its run with the race detector
 	tests      []test
+	ownModule  bool // go test must run in its directory
 }
 
 var (
@@ -45,8 +47,28 @@ var (
 	tierCalls = map[string]require.Tier{"require.Push": require.TierPush, "require.Slow": require.TierSlow, "require.Release": require.TierRelease}
 )
 
+// provider is a package with a module of its own, so the patterns of go list do not match it.
+const provider = "cluster/opentofu"
+
 // scan finds the tests of some packages. It fails if no target would run one of them.
-func scan(ctx context.Context, dir string, patterns ...string) ([]*pkg, error) {
+func scan(ctx context.Context, dir string, patterns ...string) (packages []*pkg, err error) {
+	others := slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return strings.HasPrefix(pattern, "./"+provider) })
+	named := len(others) < len(patterns)
+	if !named || len(others) > 0 {
+		packages, err = scanModule(ctx, dir, others)
+	}
+	if err != nil || !named && !slices.Contains(patterns, "./...") && !slices.Contains(patterns, "./cluster/...") {
+		return packages, err
+	}
+	// Without go list, which would download its dependencies for tiers that do not need them.
+	p := &pkg{Dir: filepath.Join(dir, provider), ownModule: true}
+	p.Module.Path = "github.com/ciaocloud/ciao"
+	p.ImportPath = p.Module.Path + "/" + provider
+	p.TestGoFiles, err = fs.Glob(os.DirFS(p.Dir), "*_test.go")
+	return append(packages, p), errors.Join(err, p.parse())
+}
+
+func scanModule(ctx context.Context, dir string, patterns []string) ([]*pkg, error) {
 	const fields = "-json=ImportPath,Dir,Module,Imports,TestGoFiles,XTestGoFiles,IgnoredGoFiles"
 	list := exec.CommandContext(ctx, "go", append([]string{"list", "-tags=browser", fields}, patterns...)...)
 	list.Dir, list.Stderr = dir, os.Stderr

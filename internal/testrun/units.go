@@ -25,6 +25,7 @@ var kinds = []string{kindPackage, kindRace, kindBrowser, kindMachine, kindGuest}
 // A unit is a group of one package's tests that pass or fail together.
 type unit struct {
 	name, kind, path string
+	directory        string // of its module, unless that is the main one
 	tests            []string
 	slots            int
 	batched          bool // it shares one go test command with other packages
@@ -40,6 +41,9 @@ func (p *pkg) units(tier require.Tier) (units []*unit) {
 		i := slices.IndexFunc(units, func(u *unit) bool { return u.name == name })
 		if i < 0 {
 			i, units = len(units), append(units, &unit{name: name, kind: kind, path: p.ImportPath, slots: slots, batched: batched, serial: t.serial})
+		}
+		if p.ownModule {
+			units[i].directory = p.Dir
 		}
 		units[i].tests = append(units[i].tests, t.name)
 	}

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+const undoCommand = envUndelete + "=true tofu apply"
+
+// protectData refuses to replace a resource that has data, unless its configuration allows that.
+func (r *managed[M]) protectData(x *call, ref, at, refusal string) error {
+	allowed := as[bool](x.config["discard_data"])
+	if r.hasData == nil || allowed && !x.undelete {
+		return nil
+	}
+	switch has, err := r.hasData(x, ref); {
+	case errors.Is(err, cluster.ErrNotFound):
+		return nil
+	case err != nil || !has:
+		return err
+	case allowed:
+		return problem(at, "a replacement would get back the data that it discards; unset %s", envUndelete)
+	}
+	return problem(at, "%s, or allow the loss with `discard_data = true`", refusal)
+}
+
+// tellUndo says how to recover the data that a request has deleted.
+func (x *call) tellUndo(undo api.Undo) {
+	data := undo.Type + " " + undo.Name
+	r := reporter{diagnostics: x.diagnostics, subject: data}
+	switch {
+	case undo.Name == "*":
+	case undo.How == api.UndoPurged:
+		x.warn("was deleted for good", "The deleted data that it still had was erased (deletions: %s).", undo.Name)
+	case undo.How == api.UndoUnsupported, undo.How == api.UndoUnlikely:
+		r.warn("probably cannot be undeleted", "Its node is short of disk space, or runs a release that does not keep deleted data.")
+	default:
+		r.warn("of tenant "+x.ActsFor()+" can be undeleted", "To undo its deletion, run this with the configuration that had it:\n\n  %s\n\n"+
+			"If it was replaced, get its data under another name:\n\n  %s --tenant %s undelete %s --as %.59s-old", undoCommand, x.ciao, x.ActsFor(), data, undo.Name)
+	}
+}
+
+// kept returns the newest deletion of a volume or an instance, or of each instance of a service.
+func (x *call) kept(noun, name string) (newest []api.Deletion, err error) {
+	all, err := x.Deletions(x.ctx)
+	slices.SortFunc(all, func(a, b api.Deletion) int { return b.Deleted.Compare(a.Deleted) })
+	for _, d := range all {
+		matches := d.Type == noun && d.Name == name
+		if d.Member {
+			matches = noun == "service" && strings.TrimRight(d.Name, "0123456789") == name+"-"
+		}
+		if matches && !d.Returned && !slices.ContainsFunc(newest, func(newer api.Deletion) bool { return newer.Name == d.Name }) {
+			newest = append(newest, d)
+		}
+	}
+	return newest, err
+}
+
+// announceKept says what a new resource does about deleted data of its name.
+func (x *call) announceKept(noun, name string) error {
+	kept, err := x.kept(noun, name)
+	switch {
+	case missing(err, "tenant"):
+		return nil
+	case len(kept) == 0:
+	case x.undelete || kept[0].Awaited:
+		x.warn("gets its deleted data back", "It was deleted at %s.", kept[0].Deleted.Format(time.RFC3339))
+	case !as[bool](x.config["discard_data"]):
+		x.warn("starts empty", "The data of a deleted %s of this name is kept until %s. To get it back, run this instead:\n\n  %s",
+			noun, kept[0].Expires.Format(time.RFC3339), undoCommand)
+	}
+	return err
+}
+
+// revive undeletes the data of a new resource if the user has asked for that. It sets x.ref if that
+// brings back the resource itself.
+func (x *call) revive(noun, name string) error {
+	if !x.undelete {
+		return nil
+	}
+	kept, err := x.kept(noun, name)
+	if err == nil && len(kept) == 0 && noun != "service" {
+		x.warn("was created anew", "The cluster keeps no deleted data of this name.")
+	}
+	for _, d := range kept {
+		result, err := x.UndeleteAndWait(x.ctx, d.Type, d.ID, api.Undelete{})
+		if !d.Member {
+			if x.ref = result.ID; len(result.Warnings) > 0 {
+				x.warn("was undeleted", "%s", strings.Join(result.Warnings, "\n"))
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
+}

@@ -1,0 +1,167 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+)
+
+type service struct {
+	Name           string             `json:"name" null:"refused" tf:"fixed" doc:"its DNS name, and the name of its workload"`
+	Workload       api.CreateWorkload `json:"workload" omit:"name visibility" doc:"what its instances run; on_exit is restart by default"`
+	Replicas       *int               `json:"replicas,omitempty" tf:"sticky" doc:"number of instances; it starts with 1"`
+	api.PutService `omit:"workload recipe replicas force take_over amend pull await_volumes recreate absent_paths project_size await"`
+	DiscardData    bool `json:"discard_data,omitempty" tf:"local" doc:"allow a change to discard data that is on no volume, and to swap, drop or cover a mount that has data"`
+	Owned
+	Address  netip.Addr          `json:"address" tf:"output fixed" doc:"virtual address in its tenant's network"`
+	Ports    []api.PublishedPort `json:"endpoints" tf:"output" doc:"where its published ports are"`
+	Revision uint64              `json:"revision" tf:"output" doc:"number of the revision that its instances should run"`
+	State    api.ServiceState    `json:"state" tf:"output" doc:"such as ready, degraded or paused"`
+}
+
+func (s service) request() api.PutService {
+	r, recipe := s.PutService, s.Workload
+	recipe.Name, recipe.OnExit = s.Name, cmp.Or(recipe.OnExit, cluster.RestartAlways)
+	r.Workload, r.Recipe, r.Count, r.Force = s.Name, &recipe, s.Replicas, s.DiscardData
+	return r
+}
+
+func halted(state api.ServiceState) bool {
+	return state == api.ServicePaused || state == api.ServiceFailed
+}
+
+var services = kind[service]{
+	noun:      "service",
+	doc:       "Keeps instances of a workload running behind one name. A change of the workload is a rolling update.",
+	read:      readService,
+	normalize: normalizeService,
+	stale:     func(_ *call, old, _ service) (bool, error) { return halted(old.State), nil },
+	check:     checkService,
+	hasData: func(x *call, ref string) (bool, error) {
+		members, err := x.Instances(x.ctx, client.InstanceFilter{Service: ref})
+		if len(members) == 0 {
+			return false, err
+		}
+		return x.haveData(members...)
+	},
+	create:     createService,
+	update:     updateService,
+	overwrites: true,
+	remove: func(x *call, _ service) error {
+		s, err := x.Service(x.ctx, x.ref)
+		if err == nil {
+			err = x.DeleteService(x.ctx, x.ref)
+		}
+		if err == nil {
+			err = awaitGone(x, x.Service)
+		}
+		if err != nil {
+			return err
+		}
+		return x.releaseWorkload(s.Name, s.Workload)
+	},
+}
+
+func readService(x *call, _ *service) (service, error) {
+	s, err := x.Service(x.ctx, x.ref)
+	if err != nil {
+		return service{}, err
+	}
+	if s.Labels[api.ComposeLabel] != "" {
+		return service{}, errors.New("it belongs to a Compose project; manage it with `ciao compose`")
+	}
+	m := service{
+		Owned: owned(s.ID, s.Tenant), Name: s.Name, Replicas: &s.Count, PutService: convert[api.PutService](s),
+		Address: s.Address, Ports: s.Ports, Revision: s.Revision, State: s.State,
+	}
+	m.Update = *cmp.Or(s.DeclaredUpdate, &s.Update)
+	// After a rollback, the stored workload is not the one that runs.
+	revisions, err := x.ServiceRevisions(x.ctx, s.ID)
+	for _, r := range revisions {
+		if r.State == api.RevisionCurrent {
+			m.Workload, err = recipeOf(r.Workload)
+		}
+	}
+	return m, err
+}
+
+func normalizeService(s *service) {
+	var stored cluster.Service
+	s.Workload = *s.request().Recipe
+	stored.Spec.Update, stored.Current.Spec = s.Update, normalizeWorkload(&s.Workload)
+	s.Update, s.Routes = stored.Policy(), cluster.StoredRoutes(s.Routes)
+	s.Update.OnFailure = stored.Spec.Update.OnFailure // its default depends on how an update fails
+	if s.Workload.Kind == cluster.KindVM {
+		s.OnLost = cmp.Or(s.OnLost, stored.Lost())
+	}
+	for n, d := range s.DependsOn {
+		s.DependsOn[n].Condition = d.Until()
+	}
+}
+
+func checkService(x *call, old *service, want service) error {
+	if want.Labels[api.ComposeLabel] != "" {
+		return problem("labels", "%s marks the services of Compose projects; remove it", api.ComposeLabel)
+	}
+	request := want.request()
+	for n := range request.DependsOn {
+		request.DependsOn[n].Optional = true // the same run may create that service
+	}
+	plan, err := x.try(api.PlanRequest{Services: []api.PlannedService{{Name: want.Name, PutService: request}}, TakeOver: true})
+	if err != nil || old == nil || !x.config["workload"].IsFullyKnown() {
+		return err
+	}
+	step := plan.Services[0]
+	if step.Effect != cluster.EffectNone && step.Effect != "" {
+		x.warn("will "+string(step.Effect)+" its instances", "%s", strings.Join(append([]string{"This is a rolling update."}, plan.Notes...), "\n"))
+	} else if halted(old.State) {
+		x.warn("will resume its update", "Its last update is %s; `ciao explain service %s` shows why.", old.State, old.Name)
+	}
+	if len(step.Notes) > 0 {
+		x.warn("loses data", "%s\n\n`ciao list deletions` then shows what can be undeleted.", strings.Join(step.Notes, "\n"))
+	}
+	return nil
+}
+
+func createService(x *call, want service) error {
+	request := want.request()
+	if err := x.claimWorkload(*request.Recipe); err != nil {
+		return err
+	}
+	if err := x.revive("service", want.Name); err != nil {
+		return err
+	}
+	applied, err := x.IfUnchanged("").PutService(x.ctx, want.Name, request)
+	if err != nil {
+		return err
+	}
+	x.ref = want.Name
+	return errorOf(x.WaitServices(x.ctx, []client.ServiceGoal{{Name: x.ref, Revision: applied.Revision}}, nil))
+}
+
+func updateService(x *call, old, want service) error {
+	request := want.request()
+	s, err := x.Service(x.ctx, old.Name) // by name, which leaves the ETag of its id alone
+	if err == nil && s.Workload != s.Name {
+		err = x.claimWorkload(*request.Recipe)
+	}
+	if err != nil {
+		return err
+	}
+	applied, err := x.PutService(x.ctx, x.ref, request)
+	if err == nil {
+		s, err = x.Service(x.ctx, x.ref)
+	}
+	if err == nil && halted(old.State) && halted(s.State) && s.Revision == old.Revision {
+		_, err = x.ResumeService(x.ctx, x.ref)
+	}
+	if err != nil {
+		return err
+	}
+	return errorOf(x.WaitServices(x.ctx, []client.ServiceGoal{{Name: x.ref, Revision: applied.Revision}}, nil))
+}
