@@ -101,6 +101,10 @@ func (l *LogCursor) request(ctx context.Context, c *Client, logs Logs, mode LogM
 func (l *LogCursor) parse(in *bufio.Reader, mode LogMode, emit func(LogLine)) error {
 	const stampSize = len(stream.Timestamp)
 	first, err := in.Peek(stampSize)
+	if err == io.EOF && l.Log != "" && l.offset > 0 { // even the last line that was read is gone
+		l.offset, l.midLine = 0, false
+		emit(LogLine{l.newest.Add(1), stream.Gap})
+	}
 	if err != nil {
 		return err
 	}
@@ -131,7 +135,7 @@ func (l *LogCursor) parse(in *bufio.Reader, mode LogMode, emit func(LogLine)) er
 		if lost {
 			l.offset, l.midLine, lost = 0, false, false
 			if l.Log != "" && string(text) != stream.Gap+"\n" {
-				emit(LogLine{l.last, stream.Gap})
+				emit(LogLine{l.last.Add(-1), stream.Gap})
 			}
 		}
 		if !l.begun || l.last.After(l.newest) {

@@ -48,6 +48,7 @@ func TestCursorMarksWhatItMissed(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ first, second, want string }{
 		"rotated":            {line(1, "a\n"), line(5, "e\n"), "a|" + stream.Gap + "|e|"},
+		"emptied":            {line(1, "a\n"), "", "a|" + stream.Gap + "|"},
 		"marked by the node": {line(1, "a\n"), line(4, stream.Gap+"\n") + line(5, "e\n"), "a|" + stream.Gap + "|e|"},
 		"unfinished line":    {line(1, "a\n") + line(9, "b"), line(1, "a\n") + line(2, "bc\n"), "a|bc|"},
 	} {

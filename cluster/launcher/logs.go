@@ -46,6 +46,11 @@ func (j *job) keepLog(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.config.scaled(keepLogLimit))
 	defer cancel()
+	if j.operation == remove && r.Kind != cluster.KindVM {
+		stopping, done := context.WithTimeout(ctx, l.config.scaled(keepLogLimit/2))
+		_ = j.driver.Stop(stopping, r.ID, 0) // so that it prints nothing more; Delete would kill it too
+		done()
+	}
 	if err := l.keptLogs.Keep(ctx, live, r.ID, r.Tenant); err != nil {
 		l.logger.Warn("cannot keep the end of a log", "instance", r.ID, "error", err)
 	}

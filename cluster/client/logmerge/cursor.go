@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -41,7 +42,7 @@ type CursorFile struct {
 	mu      sync.Mutex // guards content.Logs
 	content cursorContent
 
-	changed bool
+	changed atomic.Bool
 	saved   time.Time
 }
 
@@ -93,7 +94,7 @@ func (c *CursorFile) load(selection string) error {
 	c.content = cursorContent{}
 	switch c.fresh = errors.Is(err, fs.ErrNotExist) || data != nil && len(data) == 0; {
 	case c.fresh:
-		c.content, c.changed = cursorContent{cursorVersion, selection, map[string]place{}}, true
+		c.content = cursorContent{cursorVersion, selection, map[string]place{}}
 	case err != nil:
 		return fmt.Errorf("%w: cannot read the cursor file %s (%w); check its owner and permissions", cluster.ErrInvalid, c.name, errors.Unwrap(err))
 	case json.Unmarshal(data, &c.content) != nil || c.content.Version < 1 || c.content.Logs == nil:
@@ -127,25 +128,31 @@ func (c *CursorFile) retain(logs []api.Log) (incomplete []string) {
 	}
 	for id, at := range gone {
 		if delete(c.content.Logs, id); at.Complete.IsZero() {
-			incomplete, c.changed = append(incomplete, at.Name), true
+			incomplete = append(incomplete, at.Name)
 		}
 	}
+	c.changed.Store(c.fresh || len(gone) > 0)
 	slices.Sort(incomplete)
 	return incomplete
+}
+
+func (c *CursorFile) note(at place) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.content.Logs[at.id] != at {
+		c.changed.Store(true)
+	}
+	if c.content.Logs[at.id] = at; at.gone {
+		delete(c.content.Logs, at.id)
+	}
 }
 
 // advance notes lines that have been written to out, and saves the file if that is due. Nothing
 // else may be written meanwhile.
 func (c *CursorFile) advance(ctx context.Context, out io.Writer, lines []mergedLine) error {
-	c.mu.Lock()
 	for _, line := range lines {
-		at := *line.after
-		c.changed = c.changed || c.content.Logs[at.id] != at
-		if c.content.Logs[at.id] = at; at.gone {
-			delete(c.content.Logs, at.id)
-		}
+		c.note(*line.after)
 	}
-	c.mu.Unlock()
 	if time.Since(c.saved) < saveEvery {
 		return nil
 	}
@@ -153,13 +160,15 @@ func (c *CursorFile) advance(ctx context.Context, out io.Writer, lines []mergedL
 }
 
 func (c *CursorFile) save(ctx context.Context, out io.Writer) error {
-	if !c.changed {
+	if !c.changed.Swap(false) {
 		return nil
 	}
 	if err := awaitDelivery(ctx, out); err != nil {
 		return err
 	}
-	c.changed, c.saved = false, time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.saved = time.Now()
 	return statefile.WriteJSON(c.name, c.content, false)
 }
 

@@ -164,11 +164,15 @@ func (m *merger) readNew(ctx context.Context, r *logReader, l api.Log, running b
 		defer m.following.Release(1)
 		return m.read(ctx, r, l, client.FollowLog)
 	}
+	if err := r.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer r.turn.Release(1)
 	if err := m.polling.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer m.polling.Release(1)
-	if running {
+	if running || m.logs.Previous && mayGrow(l) {
 		return m.read(ctx, r, l, client.FinishedLines)
 	}
 	return m.read(ctx, r, l, client.WholeLog)

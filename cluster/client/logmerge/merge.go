@@ -25,6 +25,7 @@ import (
 const (
 	// Two commands together stay within the streams that a tenant may have open.
 	logReaders   = 8  // logs that are read to their present end at the same time
+	nodeReaders  = 3  // of them on one node, so that one that hangs does not hold up the others
 	logFollowers = 24 // logs that are followed; the others are polled
 
 	// New lines wait at least this long for earlier ones, unless there are mergeBytes.
@@ -39,7 +40,9 @@ type merger struct {
 	client  *client.Client
 	sources []Source
 	logs    Options
-	readers map[string]*logReader // by id
+	readers map[string]*logReader          // by id
+	nodes   map[string]*semaphore.Weighted // see nodeReaders
+	begun   time.Time
 
 	lines              lineSorter
 	following, polling *semaphore.Weighted
@@ -50,6 +53,7 @@ type merger struct {
 // logReader reads the log of one instance.
 type logReader struct {
 	cursor   client.LogCursor
+	turn     *semaphore.Weighted // of its first node
 	log      atomic.Pointer[api.Log]
 	changed  chan struct{} // closed when the instance is gone or will not start again
 	order    int64         // of its last line
@@ -64,6 +68,8 @@ func Print(ctx context.Context, c *client.Client, sources []Source, logs Options
 		sources:   sources,
 		logs:      logs,
 		readers:   map[string]*logReader{},
+		nodes:     map[string]*semaphore.Weighted{},
+		begun:     time.Now().UTC(),
 		lines:     lineSorter{out: logs.Out, limit: mergeBytes},
 		following: semaphore.NewWeighted(logFollowers),
 		polling:   semaphore.NewWeighted(logReaders),
@@ -167,10 +173,28 @@ func (m *merger) add(l api.Log, tail int) *logReader {
 	if at, found := m.logs.Cursor.find(l.ID); found {
 		r.cursor.Resume(at.LogPosition)
 		r.complete = at.Complete
+	} else if c := m.logs.Cursor; c != nil && (tail == 0 || !m.logs.Since.IsZero()) {
+		from := m.logs.Since
+		if tail == 0 {
+			from = m.firstTime()
+		}
+		c.note(place{id: l.ID, Name: m.logs.nameOf(l), LogPosition: client.LogPosition{Time: from}})
 	}
+	if m.nodes[l.Node] == nil {
+		m.nodes[l.Node] = semaphore.NewWeighted(nodeReaders)
+	}
+	r.turn = m.nodes[l.Node]
 	r.log.Store(&l)
 	m.readers[l.ID] = r
 	return r
+}
+
+// firstTime stands in for a tail of zero lines, where the end of a log could not be found.
+func (m *merger) firstTime() time.Time {
+	if m.logs.Since.After(m.begun) {
+		return m.logs.Since
+	}
+	return m.begun
 }
 
 // readEarlier reads what was printed so far. One unreachable log does not hide the others.
@@ -183,7 +207,7 @@ func (m *merger) readEarlier(ctx context.Context, members []api.Log) (problem er
 		if !m.readable(member) {
 			continue
 		}
-		if m.logs.Follow || m.logs.Cursor != nil && printing(member.State) {
+		if m.logs.Follow || m.logs.Cursor != nil && mayGrow(member) {
 			mode = client.FinishedLines
 		}
 		reading.Go(func() error {
@@ -259,6 +283,8 @@ func (m *merger) read(ctx context.Context, r *logReader, l api.Log, mode client.
 	if err == nil {
 		r.complete = l.Ended
 		pass("")
+	} else if r.cursor.Tail == 0 { // the next attempt must not skip what is printed until then
+		r.cursor.Tail, r.cursor.Since = -1, m.firstTime()
 	}
 	return err
 }

@@ -70,3 +70,9 @@ func Run(id string, number uint64) Source {
 func printing(s cluster.State) bool {
 	return s == cluster.Starting || s == cluster.Active || s == cluster.Stopping
 }
+
+// mayGrow reports whether the last line of a log may be unfinished, although its state has not
+// changed yet.
+func mayGrow(l api.Log) bool {
+	return l.Ended.IsZero() && l.State != cluster.Stopped && l.State != cluster.Exited && l.State != cluster.Failed
+}

@@ -45,7 +45,7 @@ func KeepLog(tx store.Tx, i cluster.Instance) (err error) {
 		}
 		return err
 	}
-	ran := i.Node != "" && (i.Bound || i.Retries > 0)
+	ran := i.Node != "" && (i.Bound || i.Restarts > 0 || i.Retries > 0)
 	// A mass deletion would write rows only for TrimLogs to remove them.
 	if !ran || i.IsCNCI() || KeptLogs.Tally(tx, ByTenant, i.Tenant).Rows >= 2*maxKeptLogs {
 		return nil
