@@ -27,9 +27,10 @@ type Selection struct {
 	// Environ lists the environment, to find variables that are set but empty. If Getenv is nil, it
 	// is os.Environ().
 	Environ []string
-	// Warn, if not nil, is told of an empty CIAO_API_KEY or certificate path, which then counts as
-	// unset instead of being an error.
-	Warn func(problem string)
+	// Warn, if not nil, is told of an empty CIAO_API_KEY or certificate path, which counts as
+	// unset. Strict makes it an error instead.
+	Warn   func(problem string)
+	Strict bool
 }
 
 func (s Selection) hasCredential() bool {
@@ -53,7 +54,7 @@ func (s Selection) variable(name string) pemSource {
 //  4. The current context.
 //
 // If none applies, the Config has neither controller nor certificate, and [New] says what to do.
-// A credential's variable that is set but empty is an error if another login could take its place.
+// An empty variable for a login's text is an error if another login could take its place.
 func Lookup(s Selection) (Config, error) {
 	if s.Getenv == nil {
 		s.Getenv, s.Environ = os.Getenv, os.Environ()

@@ -45,9 +45,9 @@ func (s Selection) checkEmpty() error {
 		other = cmp.Or(other, firstEmpty(EnvClientCert, EnvAdminCert))
 	}
 	switch {
-	case text != "" || other != "" && s.Warn == nil:
+	case text != "" || other != "" && s.Strict:
 		return failed(cluster.ErrInvalid, "%s is set but empty, as when a CI job may not read a secret; give it a value, or unset it to use another login", cmp.Or(text, other))
-	case other != "":
+	case other != "" && s.Warn != nil:
 		s.Warn(other + " is set but empty")
 	}
 	return nil

@@ -101,6 +101,7 @@ func TestLookupOfText(t *testing.T) {
 		"another address":   {in(selection{Controller: "b"}, both...), config{Controller: "b", CertificateText: user, CAText: user, Tenant: "t1"}},
 		"files over text":   {in(selection{Certificate: "u", CA: "c"}, client.EnvClientCertText, user, client.EnvCAText, "x"), config{Certificate: "u", CA: "c"}},
 		"text over a key":   {in(selection{CertificateText: admin}, client.EnvAPIKey, "k"), config{Controller: "ops:1", CertificateText: admin, CAText: admin}},
+		"an empty key":      {in(selection{Controller: "a"}, client.EnvAPIKey, ""), config{Controller: "a"}},
 		"a key over text":   {in(selection{APIKey: "k"}, both...), config{APIKey: "k"}},
 		"a key, empty text": {in(selection{}, client.EnvAPIKey, "k", client.EnvCAText, "x", client.EnvClientCertText, ""), config{APIKey: "k", CAText: "x"}},
 	} {
@@ -110,10 +111,10 @@ func TestLookupOfText(t *testing.T) {
 		}
 	}
 	for says, s := range map[string]selection{
-		"CIAO_CLIENT_CERT is set but empty":       in(selection{Warn: func(string) {}}, client.EnvClientCertText, "\n"),
+		"CIAO_CLIENT_CERT is set but empty":       in(selection{}, client.EnvClientCertText, "\n"),
 		"CIAO_ADMIN_CLIENT_CERT is set but empty": in(selection{Operator: true}, client.EnvAdminCertText, "", client.EnvClientCertText, user),
-		"CIAO_API_KEY is set but empty":           in(selection{}, client.EnvAPIKey, "", client.EnvClientCertText, user),
-		"CIAO_CLIENT_CERT_FILE is set but empty":  in(selection{}, client.EnvClientCert, ""),
+		"CIAO_API_KEY is set but empty":           in(selection{Strict: true}, client.EnvAPIKey, "", client.EnvClientCertText, user),
+		"CIAO_CLIENT_CERT_FILE is set but empty":  in(selection{Strict: true}, client.EnvClientCert, ""),
 		"and CIAO_CLIENT_CERT_FILE are set":       in(selection{}, client.EnvClientCertText, user, client.EnvClientCert, "u"),
 		"and CIAO_CLIENT_CERT are set":            in(selection{}, client.EnvClientCertText, user, client.EnvContext, "prod"),
 		"both as a file and as text":              in(selection{Certificate: "u", CertificateText: user}),

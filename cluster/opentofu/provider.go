@@ -91,6 +91,7 @@ func (p *ciaoProvider) connect(block values) error {
 	}
 	config, err := client.Lookup(client.Selection{
 		Context: s.Context, Controller: s.Controller, CertificateText: s.Certificate, APIKey: s.APIKey, CAText: s.CA, Tenant: s.Tenant, Admin: s.Admin,
+		Strict: true,
 	})
 	if err == nil {
 		p.client, err = client.New(config)
