@@ -94,9 +94,9 @@ type collector struct {
 
 func newCollector(h hardware) collector {
 	c := collector{h, h.TempDir()}
-	login := h.command("create", "certificate", "ciao", "--tenant", "blue")
-	login.Dir = c.files
-	require.NoError(h, login.Run())
+	key := h.ciao("create", "api-key", "collector", "--role", "member", "--valid-for", "90d")
+	variables := fmt.Sprintf("CIAO_API_KEY=%s\nCIAO_CONTROLLER=%s\nCIAO_CA_CERT_FILE=%s\n", key, hostAddress, layout{DefaultDirectory}.userCA())
+	require.NoError(h, os.WriteFile(filepath.Join(c.files, "ciao.env"), []byte(variables), 0o600))
 	example, err := os.ReadFile("../examples/monitoring/syslog-ng.conf")
 	require.NoError(h, err)
 	moved := strings.NewReplacer("/etc/syslog-ng", c.files, "/var/lib/syslog-ng", c.files, "/var/log/ciao", c.files).Replace(string(example))
