@@ -158,7 +158,13 @@ func logsOfSeveral(ctx context.Context, c *client.Client, several []api.Instance
 		reading.SetLimit(1)
 	}
 	for i, instance := range several {
-		reading.Go(func() error { return also(c.Logs(ctx, instance.ID, logs, writers[i]), writers[i].Close()) })
+		reading.Go(func() error {
+			err := c.Logs(ctx, instance.ID, logs, writers[i])
+			if errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) {
+				err = fmt.Errorf("the log of %s is missing: %w", instance.Name, err)
+			}
+			return also(err, writers[i].Close())
+		})
 	}
 	return reading.Wait()
 }

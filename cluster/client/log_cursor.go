@@ -2,11 +2,13 @@ package client
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net/url"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/stream"
@@ -116,7 +118,7 @@ func (l *LogCursor) parse(in *bufio.Reader, mode LogMode, emit func(LogLine)) er
 		}
 	}
 	for {
-		text, err := in.ReadSlice('\n')
+		text, err := readPiece(in)
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) && (err != io.EOF || len(text) == 0) {
 			return err
 		}
@@ -152,4 +154,24 @@ func (l *LogCursor) parse(in *bufio.Reader, mode LogMode, emit func(LogLine)) er
 			emit(LogLine{l.last, string(text)})
 		}
 	}
+}
+
+// readPiece is like ReadSlice for a newline, but does not split a long line inside a character.
+func readPiece(in *bufio.Reader) (piece []byte, err error) {
+	for searched := 0; err == nil; searched = len(piece) {
+		piece, err = in.Peek(max(in.Buffered(), searched+1))
+		if end := bytes.IndexByte(piece[searched:], '\n'); end >= 0 {
+			piece, err = piece[:searched+end+1], nil
+			break
+		}
+	}
+	if errors.Is(err, bufio.ErrBufferFull) {
+		for at := len(piece) - (utf8.UTFMax - 1); at < len(piece); at++ {
+			if !utf8.FullRune(piece[at:]) {
+				piece = piece[:at]
+			}
+		}
+	}
+	_, _ = in.Discard(len(piece)) // which is buffered
+	return piece, err
 }

@@ -65,3 +65,12 @@ func TestCursorMarksWhatItMissed(t *testing.T) {
 		}
 	}
 }
+
+func TestLongLinesAreSplitBetweenCharacters(t *testing.T) {
+	text, got := strings.Repeat("aä€𝄞", 40), ""
+	response := strings.NewReader(time.Unix(1, 0).UTC().Format(stream.Timestamp) + text + "\n")
+	new(LogCursor).parse(bufio.NewReaderSize(response, 39), WholeLog, func(line LogLine) { got += strings.ToValidUTF8(line.Text, "?") })
+	if got != text {
+		t.Errorf("got %q", got)
+	}
+}

@@ -1,6 +1,7 @@
 package logmerge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,9 @@ func (m *merger) track(ctx context.Context, start func(*logReader)) error {
 	return err
 }
 
+// errNodeMissing ends a stream that would otherwise look like a quiet log.
+var errNodeMissing = fmt.Errorf("%w: its node is unreachable", cluster.ErrUnavailable)
+
 // update starts readers for new logs, and tells the others what has changed.
 func (m *merger) update(members []api.Log, start func(*logReader)) {
 	present := map[string]bool{}
@@ -87,6 +91,9 @@ func (m *merger) update(members []api.Log, start func(*logReader)) {
 		if r == nil {
 			start(m.add(now, -1))
 		} else if *r.log.Swap(&now) != now {
+			if interrupt := r.interrupt.Load(); interrupt != nil && now.State == cluster.Missing {
+				(*interrupt)(errNodeMissing)
+			}
 			select {
 			case r.changed <- struct{}{}:
 			default:
@@ -162,7 +169,11 @@ func (m *merger) forget(r *logReader, l api.Log) error {
 func (m *merger) readNew(ctx context.Context, r *logReader, l api.Log, running bool) error {
 	if running && m.following.TryAcquire(1) {
 		defer m.following.Release(1)
-		return m.read(ctx, r, l, client.FollowLog)
+		ctx, interrupt := context.WithCancelCause(ctx)
+		defer interrupt(nil)
+		r.interrupt.Store(&interrupt)
+		err := m.read(ctx, r, l, client.FollowLog)
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	if err := r.turn.Acquire(ctx, 1); err != nil {
 		return err

@@ -52,13 +52,14 @@ type merger struct {
 
 // logReader reads the log of one instance.
 type logReader struct {
-	cursor   client.LogCursor
-	turn     *semaphore.Weighted // of its first node
-	log      atomic.Pointer[api.Log]
-	changed  chan struct{} // closed when the instance is gone or will not start again
-	order    int64         // of its last line
-	lines    int           // read so far
-	complete time.Time     // the log's Ended, once it has been read after that
+	cursor    client.LogCursor
+	turn      *semaphore.Weighted // of its first node
+	log       atomic.Pointer[api.Log]
+	changed   chan struct{}                           // closed when the instance is gone or will not start again
+	order     int64                                   // of its last line
+	lines     int                                     // read so far
+	interrupt atomic.Pointer[context.CancelCauseFunc] // ends its present stream
+	complete  time.Time                               // the log's Ended, once it has been read after that
 }
 
 // Print prints the logs of the sources' instances. Each line begins with its instance's name.
