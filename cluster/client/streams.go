@@ -84,7 +84,7 @@ func (c *Client) copyLog(ctx context.Context, path string, logs Logs, out io.Wri
 	case err != nil && into.longest >= stream.Patience:
 		return c.broken(stream.ErrUnread, "read the log again with `ciao logs`")
 	case err != nil:
-		return c.unusable(err)
+		return failed(cluster.ErrUnavailable, "the log broke off, because its node or the controller at %s went away; read it again", c.Address())
 	}
 	if text := response.Trailer.Get(api.ProblemTrailer); text != "" {
 		problem := &api.Problem{}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -48,10 +49,19 @@ func (j *job) keepLog(ctx context.Context) {
 	defer cancel()
 	if j.operation == remove && r.Kind != cluster.KindVM {
 		stopping, done := context.WithTimeout(ctx, l.config.scaled(keepLogLimit/2))
-		_ = j.driver.Stop(stopping, r.ID, 0) // so that it prints nothing more; Delete would kill it too
+		j.kill(stopping)
 		done()
 	}
 	if err := l.keptLogs.Keep(ctx, live, r.ID, r.Tenant); err != nil {
 		l.logger.Warn("cannot keep the end of a log", "instance", r.ID, "error", err)
 	}
+}
+
+// kill ends a program as Delete would, so that it prints nothing more. Stop alone would first send
+// a container its stop signal, and then interrupt whatever that makes it write.
+func (j *job) kill(ctx context.Context) {
+	if signaller, able := j.driver.(driver.Signaller); able && signaller.Signal(ctx, j.record.ID, int(syscall.SIGKILL)) != nil {
+		return // it does not run, or Delete will meet the same fault
+	}
+	_ = j.driver.Stop(ctx, j.record.ID, 0)
 }
