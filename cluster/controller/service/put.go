@@ -142,6 +142,11 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 		}
 	}
 	result := Result{Service: s, Fields: slices.Concat(specChanges(old, s), keys), Effect: cluster.EffectNone}
+	// A chosen on_failure also applies where its default does not. Without a recipe, the request
+	// may only repeat the default that `ciao show service` has printed.
+	if request.Recipe != nil && old.Spec.Update.OnFailure != s.Spec.Update.OnFailure && !slices.Contains(result.Fields, "update") {
+		result.Fields = append(result.Fields, "update")
+	}
 	var losses []loss
 	if !request.TakeOver && (created || getsVolumes(result.Fields)) {
 		losses = foreignVolumes(tx, s, eventualNumbers(tx, s))
@@ -167,12 +172,12 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 }
 
 // specChanges lists the keys of the spec that differ. Spelling out a default changes nothing,
-// except for on_lost: replace, which then also covers instances with data; on_lost: wait, which
-// prevents a failover; and on_failure, whose default depends on how an update fails.
+// except for on_lost: replace, which then also covers instances with data, and on_lost: wait, which
+// prevents a failover.
 func specChanges(old, s cluster.Service) []string {
 	return slices.DeleteFunc(state.Differences(old.Spec, s.Spec), func(key string) bool {
 		return key == "depends_on" && slices.EqualFunc(old.Spec.DependsOn, s.Spec.DependsOn, sameDependency) ||
-			key == "update" && old.Spec.Update.OnFailure == s.Spec.Update.OnFailure && len(state.Differences(old.Policy(), s.Policy())) == 0 ||
+			key == "update" && len(state.Differences(old.Policy(), s.Policy())) == 0 ||
 			key == "on_lost" && old.Lost() == cluster.WaitForLost && s.Lost() == cluster.WaitForLost && s.Current.Spec.Kind == cluster.KindVM
 	})
 }
