@@ -95,7 +95,7 @@ func TestMachineOpenTofu(t *testing.T) {
 	}
 	p.Forget(ids)
 	p.Apply("10 imported, 0 added, 0 changed, 0 destroyed")
-	p.Run(1, "rm imports.tf; tofu plan -replace ciao_workload.tools", "replaces the instance, which deletes its data")
+	p.Run(1, "rm imports.tf; tofu plan -replace ciao_workload.tools", "replaces the instance, which loses its data")
 	s.passed("import")
 
 	updating, updated := context.WithCancel(ctx)

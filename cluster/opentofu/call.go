@@ -23,9 +23,9 @@ import (
 type call struct {
 	*client.Client // acts for the resource's tenant
 	reporter
-	ctx      context.Context
-	undelete bool
-	ciao     string
+	ctx        context.Context
+	provider   *ciaoProvider
+	unfinished bool // in a plan: the last update has failed
 	// ref finds the resource. A creation sets it as soon as the resource exists, so that the state
 	// has it even if a later step fails.
 	ref string
@@ -33,7 +33,7 @@ type call struct {
 
 // run calls f for the resource with the given values, and reports its error.
 func (p *ciaoProvider) run(ctx context.Context, diagnostics *diag.Diagnostics, verb, noun string, v values, f func(*call) error) {
-	x := &call{reporter: reporter{diagnostics, subjectOf(noun, v), v}, undelete: p.undelete, ciao: p.ciao, ref: as[string](v["id"])}
+	x := &call{reporter: reporter{diagnostics, subjectOf(noun, v), v}, provider: p, ref: as[string](v["id"])}
 	if p.client == nil {
 		x.failed(verb, errUnknownCluster)
 		return
@@ -62,11 +62,11 @@ func missing(err error, noun string) bool {
 }
 
 // gone reports whether err proves that the resource was deleted, and otherwise returns an error.
-// Only an operator can tell a deleted tenant from a withdrawn role.
+// A missing tenant may also mean a withdrawn role, or another cluster.
 func (x *call) gone(err error, noun string) (bool, error) {
 	if missing(err, "tenant") {
-		if caller, _ := x.Caller(x.ctx); !caller.Operator {
-			return false, fmt.Errorf("%w, or you have no role in it; log in as one of its members, or use `tofu state rm` if it was deleted", err)
+		if caller, _ := x.Caller(x.ctx); !caller.Operator || noun != "tenant" {
+			return false, fmt.Errorf("%w, or you have no role in it; check the cluster and your login, or use `tofu state rm` if it was deleted", err)
 		}
 	} else if !missing(err, noun) {
 		return false, err

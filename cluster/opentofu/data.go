@@ -12,21 +12,36 @@ import (
 
 const undoCommand = envUndelete + "=true tofu apply"
 
+// A stake says what deleting a resource does to data.
+type stake int
+
+const (
+	noData   stake = iota
+	keptData       // it can be recovered for a while
+	erasedData
+)
+
 // protectData refuses to replace a resource that has data, unless its configuration allows that.
 func (r *managed[M]) protectData(x *call, ref, at, refusal string) error {
-	allowed := as[bool](x.config["discard_data"])
-	if r.hasData == nil || allowed && !x.undelete {
+	if r.stake == nil {
 		return nil
 	}
-	switch has, err := r.hasData(x, ref); {
+	switch data, err := r.stake(x, ref); {
 	case errors.Is(err, cluster.ErrNotFound):
-		return nil
-	case err != nil || !has:
+	case err != nil || data == noData:
 		return err
-	case allowed:
+	case !as[bool](x.config["discard_data"]):
+		return problem(at, "%s, or allow the loss with `discard_data = true`", refusal)
+	case x.provider.undelete:
 		return problem(at, "a replacement would get back the data that it discards; unset %s", envUndelete)
+	case data == erasedData:
+		x.warnErased()
 	}
-	return problem(at, "%s, or allow the loss with `discard_data = true`", refusal)
+	return nil
+}
+
+func (x *call) warnErased() {
+	x.warn("has data that cannot be undeleted", "Deleting it erases an ephemeral volume, or data that the cluster will not keep.")
 }
 
 // tellUndo says how to recover the data that a request has deleted.
@@ -41,7 +56,7 @@ func (x *call) tellUndo(undo api.Undo) {
 		r.warn("probably cannot be undeleted", "Its node is short of disk space, or runs a release that does not keep deleted data.")
 	default:
 		r.warn("of tenant "+x.ActsFor()+" can be undeleted", "To undo its deletion, run this with the configuration that had it:\n\n  %s\n\n"+
-			"If it was replaced, get its data under another name:\n\n  %s --tenant %s undelete %s --as %.59s-old", undoCommand, x.ciao, x.ActsFor(), data, undo.Name)
+			"If it was replaced, get its data under another name:\n\n  %s --tenant %s undelete %s --as %.59s-old", undoCommand, x.provider.ciao, x.ActsFor(), data, undo.Name)
 	}
 }
 
@@ -68,7 +83,7 @@ func (x *call) announceKept(noun, name string) error {
 	case missing(err, "tenant"):
 		return nil
 	case len(kept) == 0:
-	case x.undelete || kept[0].Awaited:
+	case x.provider.undelete || kept[0].Awaited:
 		x.warn("gets its deleted data back", "It was deleted at %s.", kept[0].Deleted.Format(time.RFC3339))
 	case !as[bool](x.config["discard_data"]):
 		x.warn("starts empty", "The data of a deleted %s of this name is kept until %s. To get it back, run this instead:\n\n  %s",
@@ -80,7 +95,7 @@ func (x *call) announceKept(noun, name string) error {
 // revive undeletes the data of a new resource if the user has asked for that. It sets x.ref if that
 // brings back the resource itself.
 func (x *call) revive(noun, name string) error {
-	if !x.undelete {
+	if !x.provider.undelete {
 		return nil
 	}
 	kept, err := x.kept(noun, name)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/client"
 )
 
 type instance struct {
@@ -38,14 +36,26 @@ func (i instance) request() api.CreateInstances {
 	return r
 }
 
-// haveData reports whether deleting some instances deletes data. That includes ephemeral volumes,
-// from which a VM may boot.
-func (x *call) haveData(all ...api.Instance) (bool, error) {
+// stakeOf looks for data in instances, and in the volumes that were created with them.
+func (x *call) stakeOf(all ...api.Instance) (data stake, err error) {
 	volumes, err := x.Volumes(x.ctx)
-	return slices.ContainsFunc(all, func(i api.Instance) bool {
-		own := func(v api.Volume) bool { return v.Instance == i.ID && v.Ephemeral && !v.ReadOnly }
-		return i.Desired != cluster.WantDeleted && (i.OnlyCopy || slices.ContainsFunc(volumes, own))
-	}), err
+	note := func(has, erased bool) {
+		if has && erased {
+			data = erasedData
+		} else if has {
+			data = max(data, keptData)
+		}
+	}
+	for _, i := range all {
+		if i.Desired == cluster.WantDeleted {
+			continue
+		}
+		note(i.OnlyCopy, i.KeptFor == 0)
+		for _, v := range volumes {
+			note(v.Instance == i.ID && !v.ReadOnly && (v.Ephemeral || v.Name == ""), v.Ephemeral)
+		}
+	}
+	return data, err
 }
 
 var instances = kind[instance]{
@@ -57,32 +67,22 @@ var instances = kind[instance]{
 		if i.SecurityGroups != nil {
 			*i.SecurityGroups = slices.Compact(slices.Sorted(slices.Values(*i.SecurityGroups)))
 		}
-		slices.SortFunc(i.Volumes, func(a, b api.InstanceVolume) int { return cmp.Compare(a.Volume, b.Volume) })
+		slices.SortFunc(i.Volumes, func(a, b api.InstanceVolume) int {
+			return cmp.Or(cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Target, b.Target))
+		})
 	},
 	stale: func(_ *call, old, want instance) (bool, error) {
 		return old.State == cluster.Failed && !want.Stopped, nil
 	},
 	check: checkInstance,
-	hasData: func(x *call, ref string) (bool, error) {
+	stake: func(x *call, ref string) (stake, error) {
 		i, err := x.Instance(x.ctx, ref)
 		if err != nil {
-			return false, err
+			return noData, err
 		}
-		return x.haveData(i)
+		return x.stakeOf(i)
 	},
-	create: func(x *call, want instance) error {
-		if err := x.revive("instance", want.Name); err != nil {
-			return err
-		}
-		if x.ref == "" {
-			made, err := x.CreateInstances(x.ctx, want.request())
-			if err != nil {
-				return err
-			}
-			x.ref = made[0].ID
-		}
-		return adjustInstance(x, want, want, true)
-	},
+	create: createInstance,
 	update: func(x *call, old, want instance) error { return adjustInstance(x, old, want, false) },
 	remove: func(x *call, _ instance) error {
 		if _, err := x.DeleteInstance(x.ctx, x.ref); err != nil {
@@ -90,6 +90,31 @@ var instances = kind[instance]{
 		}
 		return awaitGone(x, x.Instance)
 	},
+}
+
+func createInstance(x *call, want instance) error {
+	for _, group := range *cmp.Or(want.SecurityGroups, new([]string)) {
+		if _, err := x.SecurityGroup(x.ctx, group); err != nil {
+			return problem("security_groups", "%v; create it first", err)
+		}
+	}
+	if err := x.revive("instance", want.Name); err != nil {
+		return err
+	}
+	if x.ref == "" {
+		made, err := x.CreateInstances(x.ctx, want.request())
+		if err != nil {
+			return err
+		}
+		x.ref = made[0].ID
+		return adjustInstance(x, want, want, true)
+	}
+	x.warn("is back as it was", "It has the workload, environment, SSH keys and network that it was deleted with. If you have edited those since, only -replace applies them.")
+	old, err := readInstance(x, new(want))
+	if err != nil {
+		return err
+	}
+	return adjustInstance(x, old, want, true)
 }
 
 func readInstance(x *call, known *instance) (instance, error) {
@@ -117,12 +142,15 @@ func readInstance(x *call, known *instance) (instance, error) {
 	}
 	// These cannot change, but an undeleted instance may no longer report them.
 	m.WorkloadID, m.CreateInstances = known.WorkloadID, known.CreateInstances
+	seen := map[string]bool{}
 	for _, listed := range known.Volumes {
 		v, err := x.Volume(x.ctx, listed.Volume)
 		if err != nil && !missing(err, "volume") {
 			return m, err
 		}
-		m.Volumes = append(m.Volumes, mountsOf(v, listed.Volume, i.ID)...)
+		if !seen[v.ID] {
+			seen[v.ID], m.Volumes = true, append(m.Volumes, mountsOf(v, listed.Volume, i.ID)...)
+		}
 	}
 	return m, nil
 }
@@ -160,6 +188,12 @@ func checkInstance(x *call, old *instance, want instance) error {
 	w, _ := x.Workload(x.ctx, want.WorkloadID) // without it, only the general limits apply
 	problems.AddIf(old == nil && w.Drain == cluster.StartFirst, "workload_id",
 		"its drain is start-first, so an evacuation would give the instance another name and id; remove drain, or use a ciao_service")
+	if !x.config["security_groups"].IsNull() && want.SecurityGroups != nil && len(*want.SecurityGroups) == 0 {
+		problems.AddIf(len(w.SecurityGroups) > 0, "security_groups", "is empty, so it would leave its workload's groups; list them, or remove the attribute")
+		if old != nil && old.SecurityGroups != nil && len(*old.SecurityGroups) > 0 {
+			x.warn("leaves its last security group", "Nothing restricts its connections afterwards.")
+		}
+	}
 	resized := convert[api.CreateWorkload](w)
 	size := &resized.Requirements
 	size.VCPUs, size.MemoryMiB, size.DiskMiB = cmp.Or(want.VCPUs, size.VCPUs), cmp.Or(want.MemoryMiB, size.MemoryMiB), cmp.Or(want.DiskMiB, size.DiskMiB)
@@ -185,110 +219,4 @@ func checkInstance(x *call, old *instance, want instance) error {
 		err = nil // the trial was of a second instance
 	}
 	return cmp.Or(problems.Err(), err)
-}
-
-// started is client.Ready, but also accepts a program that has already succeeded.
-func started(i api.Instance, gone bool) (bool, error) {
-	if done, _ := client.Succeeded(i, gone); done {
-		return true, nil
-	}
-	return client.Ready(i, gone)
-}
-
-// adjustInstance makes the changes that need no replacement. Only a new VM is restarted for a size.
-func adjustInstance(x *call, old, want instance, isNew bool) error {
-	var i api.Instance
-	err := x.poll("it can be read", func() (_ bool, err error) {
-		i, err = x.Instance(x.ctx, x.ref)
-		return true, err
-	})
-	// step runs a change if it is needed and nothing has failed.
-	step := func(needed bool, change func() (api.Instance, error)) {
-		if needed && err == nil {
-			i, err = change()
-		}
-	}
-	await := func(needed bool, reached client.Reached) {
-		step(needed, func() (api.Instance, error) { return i, errorOf(x.Wait(x.ctx, []api.Instance{i}, reached, nil)) })
-	}
-	groups := *cmp.Or(want.SecurityGroups, &i.SecurityGroups)
-	for _, group := range without(groups, i.SecurityGroups) { // first, so that it is never without one
-		step(true, func() (api.Instance, error) { return x.AttachSecurityGroup(x.ctx, group, x.ref) })
-	}
-	for _, group := range without(i.SecurityGroups, groups) {
-		step(true, func() (api.Instance, error) { return x.DetachSecurityGroup(x.ctx, group, x.ref) })
-	}
-	labels := api.LabelInstance{Set: want.Labels, Remove: without(slices.Collect(maps.Keys(old.Labels)), slices.Collect(maps.Keys(want.Labels)))}
-	step(len(labels.Set)+len(labels.Remove) > 0 && !maps.Equal(i.Labels, want.Labels), func() (api.Instance, error) { return x.LabelInstance(x.ctx, x.ref, labels) })
-	await(isNew && i.Desired != cluster.WantStopped, started)
-
-	had, wanted := x.byID(old.Volumes), x.byID(want.Volumes)
-	detach, attach := without(had, wanted), without(wanted, had)
-	step(true, func() (api.Instance, error) { return i, x.checkDetach(detach) })
-	stop := i.Desired != cluster.WantStopped && (want.Stopped || i.Kind != cluster.KindVM && len(detach)+len(attach) > 0)
-	step(stop, func() (api.Instance, error) { return x.StopInstance(x.ctx, x.ref) })
-	await(stop, client.Inactive)
-	step(true, func() (api.Instance, error) { return i, x.changeVolumes(detach, attach) })
-
-	resize := cmp.Or(want.VCPUs, i.VCPUs) != i.VCPUs || cmp.Or(want.MemoryMiB, i.MemoryMiB) != i.MemoryMiB || cmp.Or(want.DiskMiB, i.DiskMiB) != i.DiskMiB
-	step(resize, func() (api.Instance, error) { return x.ResizeInstance(x.ctx, x.ref, want.ResizeInstance) })
-	step(resize, func() (api.Instance, error) { return x.AwaitResized(x.ctx, i) })
-	needsRestart := resize && i.Resize != nil && !want.Stopped
-	step(needsRestart && isNew, func() (api.Instance, error) { return x.RestartInstance(x.ctx, x.ref) })
-	if needsRestart && !isNew && err == nil {
-		x.warn("gets its new size at its next start", "To restart it now:\n\n  %s --tenant %s restart instance %s", x.ciao, i.Tenant, i.Name)
-	}
-
-	start := !want.Stopped && (i.Desired == cluster.WantStopped || i.State == cluster.Failed)
-	step(start, func() (api.Instance, error) { return x.StartInstanceWithData(x.ctx, x.ref) })
-	await(start, started)
-	return err
-}
-
-// byID names volumes by their ids where possible, so that another spelling detaches nothing.
-func (x *call) byID(mounts []api.InstanceVolume) []api.InstanceVolume {
-	mounts = slices.Clone(mounts)
-	for n, mount := range mounts {
-		v, _ := x.Volume(x.ctx, mount.Volume)
-		mounts[n].Volume = cmp.Or(v.ID, mount.Volume)
-	}
-	return mounts
-}
-
-// checkDetach refuses volumes that other instances have, because the API would detach those too.
-func (x *call) checkDetach(mounts []api.InstanceVolume) error {
-	for _, mount := range mounts {
-		v, err := x.Volume(x.ctx, mount.Volume)
-		if err != nil {
-			return err
-		}
-		if len(mountsOf(v, v.ID, x.ref)) < len(v.Mounts()) {
-			return problem("volumes", "detaching %s would take it from other instances too; have this instance replaced instead, with `tofu taint`", v.Name)
-		}
-	}
-	return nil
-}
-
-func (x *call) changeVolumes(detach, attach []api.InstanceVolume) error {
-	for _, v := range detach {
-		if _, err := x.DetachVolume(x.ctx, v.Volume); err != nil {
-			return err
-		}
-		if _, err := x.AwaitVolume(x.ctx, v.Volume, cluster.VolumeAvailable); err != nil {
-			return err
-		}
-	}
-	for _, v := range attach {
-		found, err := x.Volume(x.ctx, v.Volume)
-		if err == nil && !slices.Contains(mountsOf(found, v.Volume, x.ref), v) {
-			_, err = x.AttachVolume(x.ctx, v.Volume, api.AttachVolume{Instance: x.ref, Target: v.Target, ReadOnly: v.ReadOnly, Shared: v.Shared})
-		}
-		if err == nil {
-			_, err = x.AwaitVolume(x.ctx, v.Volume, cluster.VolumeAttached)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

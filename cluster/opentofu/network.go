@@ -2,6 +2,8 @@ package main
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -115,7 +117,9 @@ var externalIPs = kind[externalIP]{
 	},
 	create: func(x *call, want externalIP) error {
 		e, err := x.CreateExternalIP(x.ctx, api.CreateExternalIP{Pool: want.Pool})
-		if err != nil {
+		if errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) {
+			return fmt.Errorf("%w; if `ciao list external-ips` shows a new address, import it before you apply again", err)
+		} else if err != nil {
 			return err
 		}
 		x.ref = e.Address.String()
@@ -132,6 +136,9 @@ var externalIPs = kind[externalIP]{
 
 // pointExternalIP detaches an external IP, and attaches it to the target, if any.
 func (x *call) pointExternalIP(target string) error {
+	if target != "" && missing(errorOf(x.Instance(x.ctx, target)), "instance") && missing(errorOf(x.Service(x.ctx, target)), "service") {
+		return problem("target_id", "no instance or service of the tenant has this id; correct it")
+	}
 	e, err := x.ExternalIP(x.ctx, x.ref)
 	if err == nil && e.InstanceID+e.ServiceID != "" {
 		_, err = x.DetachExternalIP(x.ctx, x.ref)

@@ -17,6 +17,14 @@ import (
 // calls it again without the state.
 func (r *managed[M]) ModifyPlan(ctx context.Context, request resource.ModifyPlanRequest, response *resource.ModifyPlanResponse) {
 	if request.Plan.Raw.IsNull() {
+		if r.stake != nil && !request.State.Raw.IsNull() {
+			r.provider.run(ctx, &response.Diagnostics, "plan", r.noun, valuesOf(request.State.Raw), func(x *call) error {
+				if data, _ := r.stake(x, x.ref); data == erasedData { // the deletion reports any error
+					x.warnErased()
+				}
+				return nil
+			})
+		}
 		return
 	}
 	config, state, plan := valuesOf(request.Config.Raw), valuesOf(request.State.Raw), valuesOf(request.Config.Raw)
@@ -36,6 +44,8 @@ func (r *managed[M]) ModifyPlan(ctx context.Context, request resource.ModifyPlan
 			if x.config = config; creates {
 				return r.planCreation(x, plan)
 			}
+			mark, _ := request.Private.GetKey(ctx, unfinishedKey)
+			x.unfinished = mark != nil
 			response.RequiresReplace, err = r.planUpdate(x, state, plan)
 			return err
 		})
@@ -55,7 +65,7 @@ func (r *managed[M]) planCreation(x *call, plan values) error {
 		return err
 	}
 	name := as[string](plan["name"])
-	if r.hasData == nil || name == "" {
+	if r.stake == nil || name == "" {
 		return nil
 	}
 	// A provider is not told about -replace, a taint or a renamed block. All leave the name taken.
@@ -82,7 +92,7 @@ func (r *managed[M]) planUpdate(x *call, state, plan values) (replace path.Paths
 		}
 	}
 	if len(replace) > 0 {
-		return replace, r.protectData(x, x.ref, replace[0].String(), "changing it replaces the "+r.noun+", which deletes its data; undo the change")
+		return replace, r.protectData(x, x.ref, replace[0].String(), "changing it replaces the "+r.noun+", which loses its data; undo the change")
 	}
 	old, want, updates := r.decode(state), r.wanted(plan, x.config), len(changed) > 0
 	if !updates && r.stale != nil {
@@ -120,12 +130,19 @@ func (r *managed[M]) keepSpelling(x *call, state, plan values) {
 
 func (x *call) changesTenant(state, plan values) (bool, error) {
 	wanted, id := as[string](plan["tenant"]), as[string](state["tenant_id"])
+	unset := x.config["tenant"].IsNull()
+	if unset && id != "" {
+		wanted = x.provider.client.ActsFor() // where a replacement would go
+	}
 	if wanted == "" || wanted == id || wanted == as[string](state["tenant"]) {
 		return !plan["tenant"].IsKnown(), nil
 	}
 	found, err := x.ForTenant("").Tenant(x.ctx, wanted)
-	if missing(err, "tenant") {
-		return true, nil
+	switch {
+	case missing(err, "tenant"):
+		return false, problem("tenant", "%v; if this run creates or renames it, use its id", err)
+	case err == nil && unset && found.ID != id:
+		return false, problem("tenant", "it is not in the provider's tenant %s; set tenant = %q", found.Name, id)
 	}
 	return found.ID != id, err
 }

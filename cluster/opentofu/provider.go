@@ -45,6 +45,7 @@ type ciaoProvider struct {
 	timeout   time.Duration
 	undelete  bool     // new resources get the deleted data of their names
 	ciao      string   // the command, with the flags that select the same login
+	adopted   sync.Map // ids of the destroyed tenants that it has brought back
 	refreshed sync.Map // ids of the resources that it has read
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -61,7 +62,14 @@ var repositories = kind[repository]{
 		if old != nil && old.ReadOnly && want.Schedule != "" && !want.TakeOver {
 			return errAttached
 		}
-		if _, err := address.Parse(want.Address, true); err != nil && problemsOf(err) == nil {
+		where, err := address.Parse(want.Address, true)
+		if err == nil && old == nil && want.Schedule != "" && !want.TakeOver { // it may replace one
+			all, _ := x.Repositories(x.ctx)
+			if slices.ContainsFunc(all, func(r api.Repository) bool { return r.Address == where.String() }) {
+				return errAttached
+			}
+		}
+		if err != nil && problemsOf(err) == nil {
 			return problem("address", "%v", err)
 		}
 		return errorOf(want.try(x))
@@ -72,7 +80,7 @@ var repositories = kind[repository]{
 			return err
 		}
 		if r.ReadOnly && want.Schedule != "" && !want.TakeOver {
-			if want.TakeOver = x.undelete; !want.TakeOver {
+			if _, want.TakeOver = x.provider.adopted.Load(r.Tenant); !want.TakeOver {
 				return cmp.Or(x.DeleteRepository(x.ctx, r.ID), errAttached)
 			}
 		}

@@ -31,8 +31,8 @@ type kind[M any] struct {
 	stale func(x *call, old, want M) (bool, error)
 	// check validates a planned change. old is nil for a creation.
 	check func(x *call, old *M, want M) error
-	// hasData reports whether deleting the resource with this name or id deletes data.
-	hasData func(x *call, ref string) (bool, error)
+	// stake looks for data in the resource with this name or id.
+	stake func(x *call, ref string) (stake, error)
 
 	create func(x *call, want M) error
 	update func(x *call, old, want M) error
@@ -198,7 +198,7 @@ func (r *managed[M]) Create(ctx context.Context, request resource.CreateRequest,
 		if x.ref != "" {
 			response.State.Raw, unread = r.result(x, plan)
 		} else if taken, ok := errors.AsType[*cluster.RefError](err); ok && taken.Kind == r.noun && errors.Is(err, cluster.ErrExists) {
-			return problem("name", "is taken; choose another, or adopt the existing %s with %s", r.noun, x.importCommand())
+			return problem("name", "is taken; choose another, do without create_before_destroy, or, if no configuration has that %s, adopt it with %s", r.noun, x.importCommand())
 		}
 		return cmp.Or(err, unread)
 	})
@@ -207,6 +207,9 @@ func (r *managed[M]) Create(ctx context.Context, request resource.CreateRequest,
 func (x *call) importCommand() string {
 	return "`tofu import ADDRESS " + strings.TrimPrefix(x.ActsFor()+"/", "/") + as[string](x.config["name"]) + "`"
 }
+
+// unfinishedKey is in the private state of a resource whose last update has failed.
+const unfinishedKey = "unfinished"
 
 // Update keeps the old state if it fails, so that the next plan tries again.
 func (r *managed[M]) Update(ctx context.Context, request resource.UpdateRequest, response *resource.UpdateResponse) {
@@ -223,7 +226,9 @@ func (r *managed[M]) Update(ctx context.Context, request resource.UpdateRequest,
 				return cmp.Or(err, fmt.Errorf("somebody has changed its %s since the plan; plan again", strings.Join(changed, " and ")))
 			}
 		}
+		response.Private.SetKey(ctx, unfinishedKey, []byte("true"))
 		if err = r.update(x, r.decode(state), r.wanted(plan, x.config)); err == nil {
+			response.Private.SetKey(ctx, unfinishedKey, nil)
 			response.State.Raw, err = r.result(x, plan)
 		}
 		return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -40,19 +41,15 @@ var services = kind[service]{
 	doc:       "Keeps instances of a workload running behind one name. A change of the workload is a rolling update.",
 	read:      readService,
 	normalize: normalizeService,
-	stale:     func(_ *call, old, _ service) (bool, error) { return halted(old.State), nil },
-	check:     checkService,
-	hasData: func(x *call, ref string) (bool, error) {
-		members, err := x.Instances(x.ctx, client.InstanceFilter{Service: ref})
-		if len(members) == 0 {
-			return false, err
-		}
-		return x.haveData(members...)
+	stale: func(x *call, old, _ service) (bool, error) {
+		return halted(old.State) || x.unfinished && old.State != api.ServiceReady, nil
 	},
+	check:      checkService,
+	stake:      stakeOfService,
 	create:     createService,
 	update:     updateService,
 	overwrites: true,
-	remove: func(x *call, _ service) error {
+	remove: func(x *call, old service) error {
 		s, err := x.Service(x.ctx, x.ref)
 		if err == nil {
 			err = x.DeleteService(x.ctx, x.ref)
@@ -63,8 +60,31 @@ var services = kind[service]{
 		if err != nil {
 			return err
 		}
+		if old.hasOwnVolumes() {
+			x.warn("leaves its instances' volumes behind", "A new service of this name gets them. To see them:\n\n  %s --tenant %s list volumes", x.provider.ciao, s.Tenant)
+		}
 		return x.releaseWorkload(s.Name, s.Workload)
 	},
+}
+
+// hasOwnVolumes reports whether each instance gets a volume that outlives it.
+func (s service) hasOwnVolumes() bool {
+	return slices.ContainsFunc(s.Workload.Volumes, func(v api.VolumeSpec) bool { return v.Volume == "" && !v.Ephemeral && !v.ReadOnly })
+}
+
+func stakeOfService(x *call, ref string) (data stake, err error) {
+	members, err := x.Instances(x.ctx, client.InstanceFilter{Service: ref})
+	if len(members) > 0 {
+		data, err = x.stakeOf(members...)
+	}
+	if err != nil || data != noData || ref != x.ref { // a successor of the same name gets its volumes
+		return data, err
+	}
+	s, err := readService(x, nil)
+	if s.hasOwnVolumes() {
+		data = keptData
+	}
+	return data, err
 }
 
 func readService(x *call, _ *service) (service, error) {

@@ -40,18 +40,24 @@ var tenants = kind[tenant]{
 	read:      readTenant,
 	normalize: normalizeTenant,
 	check: func(x *call, old *tenant, want tenant) error {
-		if old == nil && !want.DiscardData {
-			if kept, _ := x.ForTenant(want.Name).Deletions(x.ctx); want.Name != "" && len(kept) > 0 && x.undelete {
-				x.warn("is adopted", "It exists, and its volumes and instances get their deleted data back.")
-			} else if want.Name != "" && len(kept) > 0 {
-				return problem("name", "this tenant exists, and has deleted data; undo its destruction with `%s`, or adopt it with %s", undoCommand, x.importCommand())
+		if t, err := x.Tenant(x.ctx, want.Name); old == nil && err == nil {
+			switch destroyed := x.wasDestroyed(t.ID); {
+			case destroyed && x.provider.undelete:
+				x.warn("is adopted", "It gets the configured settings. Its volumes and instances get their deleted data back, "+
+					"and each repository with a schedule takes over the backups at its address.")
+			case want.DiscardData:
+			case destroyed:
+				return problem("name", "this tenant exists, and has only deleted data; if you have destroyed it, undo that with `%s`, or adopt it with %s", undoCommand, x.importCommand())
+			default:
+				return problem("name", "is taken; keep that tenant with `tofu untaint`, a moved block or %s, or allow its replacement with `discard_data = true`", x.importCommand())
 			}
 		}
 		return errorOf(x.try(api.PlanRequest{NewTenant: &api.PlannedTenant{CreateTenant: want.CreateTenant, Limits: convert[map[string]string](want.Quotas)}}))
 	},
 	create: func(x *call, want tenant) error {
-		if kept, _ := x.ForTenant(want.Name).Deletions(x.ctx); x.undelete && len(kept) > 0 {
-			x.ref = kept[0].Tenant
+		if t, err := x.Tenant(x.ctx, want.Name); err == nil && x.provider.undelete && x.wasDestroyed(t.ID) {
+			x.ref = t.ID
+			x.provider.adopted.Store(t.ID, true)
 		} else {
 			t, err := x.CreateTenant(x.ctx, want.CreateTenant)
 			if x.ref = t.ID; err != nil {
@@ -77,11 +83,21 @@ var tenants = kind[tenant]{
 		if len(kept) == 0 || old.DiscardData {
 			return x.DeleteTenant(x.ctx, x.ref)
 		}
-		x.warn("stays in the cluster", "Deleting it would erase its deleted data, so it has only left the state. To get everything back:\n\n  %s\n\n"+
-			"To erase the tenant and that data for good:\n\n  %s delete tenant %s", undoCommand, x.ciao, old.ID)
+		x.warn("stays in the cluster", "Deleting it would erase its deleted data, so it has only left the state, and its members keep their roles. "+
+			"To get everything back:\n\n  %s\n\n"+
+			"To erase the tenant and that data for good:\n\n  %s delete tenant %s", undoCommand, x.provider.ciao, old.ID)
 		return nil
 	},
 }
+
+// wasDestroyed reports whether a tenant has deleted data, and nothing that runs or stores any.
+func (x *call) wasDestroyed(id string) bool {
+	own := x.ForTenant(id)
+	kept, _ := own.Deletions(x.ctx)
+	return len(kept) > 0 && none(own.Instances(x.ctx, client.InstanceFilter{})) && none(own.Volumes(x.ctx)) && none(own.Services(x.ctx))
+}
+
+func none[T any](all []T, err error) bool { return err == nil && len(all) == 0 }
 
 func readTenant(x *call, known *tenant) (tenant, error) {
 	t, err := x.Tenant(x.ctx, x.ref)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -39,9 +40,15 @@ var volumes = kind[volume]{
 		}
 		return errorOf(x.try(api.PlanRequest{Volumes: []api.CreateVolume{request}}))
 	},
-	hasData: func(x *call, ref string) (bool, error) {
+	stake: func(x *call, ref string) (stake, error) {
 		v, err := x.Volume(x.ctx, ref)
-		return v.State != cluster.VolumeDeleting, err
+		switch {
+		case v.State == cluster.VolumeDeleting:
+			return noData, err
+		case v.Content != "" && v.KeptFor == 0:
+			return erasedData, err
+		}
+		return keptData, err
 	},
 	create: func(x *call, want volume) error {
 		if err := x.revive("volume", want.Name); err != nil {
@@ -74,6 +81,9 @@ var volumes = kind[volume]{
 
 func readVolume(x *call, _ *volume) (volume, error) {
 	v, err := x.Volume(x.ctx, x.ref)
+	if err == nil && v.Name == "" {
+		err = errors.New("it has no name, because it was created with an instance; import that instead, or copy it with the attribute volume")
+	}
 	return volume{Owned: owned(v.ID, v.Tenant), Name: v.Name, SizeMiB: v.SizeMiB, Storage: v.Storage, Backup: new(!v.NoBackup), State: v.State}, err
 }
 

@@ -67,7 +67,7 @@ func (x *call) claimWorkload(recipe api.CreateWorkload) error {
 	r := managed[workload]{kind: workloads, model: modelOf[workload]()}
 	if len(r.differences(r.encode(workload{CreateWorkload: recipe}), r.encode(workload{CreateWorkload: convert[api.CreateWorkload](found)}))) > 0 {
 		return problem("name", "a different workload has this name, and would be overwritten; choose another name, "+
-			"adopt what runs it with %s, or run `%s --tenant %s delete workload %s`", x.importCommand(), x.ciao, found.Tenant, found.Name)
+			"adopt what runs it with %s, or run `%s --tenant %s delete workload %s`", x.importCommand(), x.provider.ciao, found.Tenant, found.Name)
 	}
 	return nil
 }

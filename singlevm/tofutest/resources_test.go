@@ -128,7 +128,8 @@ func TestOutsideChanges(t *testing.T) {
 	p.Apply("1 added")
 	p.Run(0, "cp terraform.tfstate saved; tofu destroy; cp saved/* .")
 	p.Apply("12 added", "volume x starts empty")
-	p.Run(0, "cp terraform.tfstate saved; tofu destroy; ciao delete tenant red; cp saved/* .; tofu plan", "13 to add")
+	p.Edit(`"red"`, `"pink"`) // the volume has the tenant's name
+	p.Run(1, "tofu plan", "use its id")
 }
 
 // BenchmarkTofuPlan compares plans of 200 and 20 unchanged resources of five types.

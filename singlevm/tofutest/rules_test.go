@@ -109,12 +109,17 @@ func TestReplacementNeedsConsent(t *testing.T) {
 		p.Write("main.tf", original)
 	}
 	p.Run(1, "tofu plan -replace ciao_volume.data", advice)
+	p.Run(1, "CIAO_TENANT_ID=green tofu plan -replace ciao_volume.data", "not in the provider's tenant green")
 	p.Run(1, "tofu taint ciao_volume.data; tofu plan", "tofu untaint")
 	p.Run(0, "tofu plan -destroy -refresh=false")
 	p.Edit("= 8", "= 8\ndiscard_data = true")
 	p.Run(1, "CIAO_UNDELETE=true tofu plan", "unset CIAO_UNDELETE")
 	out := p.Apply("1 added, 0 changed, 1 destroyed", "under another name:")
 	p.Run(0, regexp.MustCompile(`ciao .* undelete .*`).FindString(out)+"; ciao show volume data-old")
+
+	// A tenant in use is not adopted, although it has deleted data.
+	p.Write("tenant.tf", block("tenant", "blue", ""))
+	p.Run(1, "ciao delete volume data-old; CIAO_UNDELETE=true tofu plan", "keep that tenant")
 }
 
 func TestNothingIsAdopted(t *testing.T) {
@@ -124,9 +129,10 @@ func TestNothingIsAdopted(t *testing.T) {
 	taken := block("service", "web", service) + block("job", "job", "workload = {"+small+"}") + block("secret", "key", `value_wo = "a"`) +
 		block("security_group", "db", "no_inbound = true") + block("domain", "localhost", "")
 	p, _ := start(t, taken+block("workload", "mine", `kind = "container"; image = "mine"`)+block("repository", "old", repository))
-	p.Run(0, "tofu apply; rm terraform.tfstate; ciao delete repository old")
+	p.Run(1, "tofu apply; tofu plan -replace ciao_repository.old", "`take_over = true`")
+	p.Run(0, "rm terraform.tfstate; ciao delete repository old")
 	p.Write("main.tf", taken+block("service", "mine", service)+block("repository", "new", repository))
-	p.Run(1, "tofu apply", "ADDRESS blue/web", "ADDRESS blue/job", "ADDRESS blue/key", "ADDRESS blue/db", "ADDRESS blue/localhost", "would be overwritten", "`take_over = true`")
+	p.Run(1, "CIAO_UNDELETE=true tofu apply", "ADDRESS blue/web", "ADDRESS blue/job", "ADDRESS blue/key", "ADDRESS blue/db", "ADDRESS blue/localhost", "would be overwritten", "`take_over = true`")
 	p.Write("main.tf", block("repository", "new", repository+"; take_over = true"))
 	p.Apply("1 added, 0 changed, 0 destroyed")
 
@@ -150,6 +156,11 @@ func TestFailedUpdateIsRetried(t *testing.T) {
 	p.Run(1, "tofu apply", "will resume its update", "is paused")
 	p.Edit(apiservertest.FailingPath, "/repaired", `"1s"`, `"5m"`)
 	p.Apply("0 added, 1 changed")
+
+	// The cluster has the new revision, but nobody has seen it become ready.
+	p.Edit(`"other"`, `"third"`, `"0s"`, `"10m"`, "update =", "replicas = 2\nupdate =", "/repaired", apiservertest.FailingPath)
+	p.Run(1, "tofu apply & until ciao show service web -o json | grep -q third; do kill -0 $!; done; kill -TERM $!; wait $!")
+	p.Run(2, "tofu plan -detailed-exitcode", `"updating" -> (known after apply)`)
 }
 
 func TestInterruptedCreationIsRecorded(t *testing.T) {
@@ -235,4 +246,31 @@ func TestEphemeralVolumeIsData(t *testing.T) {
 	p.Run(0, "tofu apply; tofu state rm ciao_instance.web; tofu import ciao_instance.web web")
 	p.Settled()
 	p.Run(1, "tofu plan -replace ciao_instance.web", "`discard_data = true`")
+	p.Run(0, "tofu plan -destroy", "has data that cannot be undeleted")
+}
+
+func TestRenamedServiceWouldLoseVolumes(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	p, _ := start(t, block("service", "db", "workload = {"+small+`, volumes = [{ size_mib = 1, target = "/a" }] }`))
+	p.Run(0, "tofu apply; tofu apply -replace ciao_service.db", "leaves its instances' volumes behind")
+	p.Edit(`name = "db"`, `name = "pg"`)
+	p.Run(1, "tofu plan", "`discard_data = true`")
+}
+
+// A mistake leaves an instance neither open nor stopped.
+func TestInstanceMistakes(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	p, _ := start(t, block("security_group", "db", "no_inbound = true")+block("volume", "v", "size_mib = 1")+
+		block("workload", "db", `kind = "container"; image = "busybox"; security_groups = [ciao_security_group.db.name]`)+
+		block("instance", "db", `workload_id = ciao_workload.db.id; security_groups = ["typo"]; `+
+			`volumes = [{ volume = "v", target = "/b", shared = true }, { volume = "v", target = "/a", shared = true }]`))
+	p.Run(0, "! tofu apply && ! ciao show instance db", "create it first")
+	p.Edit(`["typo"]`, "[]")
+	p.Run(1, "tofu plan", "would leave its workload's groups")
+	p.Edit("[]", "null")
+	p.Apply()
+	p.Edit("true }]", `true }, { volume = "typo", target = "/c" }]`)
+	p.Run(0, "! tofu apply && ciao show instance db -f '{{.state}} since start {{.generation}}'", "active since start 1")
 }
