@@ -25,7 +25,7 @@ type call struct {
 	reporter
 	ctx        context.Context
 	provider   *ciaoProvider
-	unfinished bool // in a plan: the last update has failed
+	unfinished bool // the last update has failed
 	// ref finds the resource. A creation sets it as soon as the resource exists, so that the state
 	// has it even if a later step fails.
 	ref string

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -60,8 +61,9 @@ func (x *call) tellUndo(undo api.Undo) {
 	}
 }
 
-// kept returns the newest deletion of a volume or an instance, or of each instance of a service.
-func (x *call) kept(noun, name string) (newest []api.Deletion, err error) {
+// kept returns the newest deletion of a volume or an instance, or of each instance of a service,
+// and the older ones.
+func (x *call) kept(noun, name string) (newest, older []api.Deletion, err error) {
 	all, err := x.Deletions(x.ctx)
 	slices.SortFunc(all, func(a, b api.Deletion) int { return b.Deleted.Compare(a.Deleted) })
 	for _, d := range all {
@@ -69,16 +71,21 @@ func (x *call) kept(noun, name string) (newest []api.Deletion, err error) {
 		if d.Member {
 			matches = noun == "service" && strings.TrimRight(d.Name, "0123456789") == name+"-"
 		}
-		if matches && !d.Returned && !slices.ContainsFunc(newest, func(newer api.Deletion) bool { return newer.Name == d.Name }) {
+		if !matches || d.Returned {
+			continue
+		}
+		if slices.ContainsFunc(newest, func(newer api.Deletion) bool { return newer.Name == d.Name }) {
+			older = append(older, d)
+		} else {
 			newest = append(newest, d)
 		}
 	}
-	return newest, err
+	return newest, older, err
 }
 
 // announceKept says what a new resource does about deleted data of its name.
 func (x *call) announceKept(noun, name string) error {
-	kept, err := x.kept(noun, name)
+	kept, older, err := x.kept(noun, name)
 	switch {
 	case missing(err, "tenant"):
 		return nil
@@ -86,10 +93,31 @@ func (x *call) announceKept(noun, name string) error {
 	case x.provider.undelete || kept[0].Awaited:
 		x.warn("gets its deleted data back", "It was deleted at %s.", kept[0].Deleted.Format(time.RFC3339))
 	case !as[bool](x.config["discard_data"]):
-		x.warn("starts empty", "The data of a deleted %s of this name is kept until %s. To get it back, run this instead:\n\n  %s",
-			noun, kept[0].Expires.Format(time.RFC3339), undoCommand)
+		x.warn("starts empty", "The data of a deleted %s of this name is kept until %s. To get it back, run this in place of the apply that creates it:\n\n  %s\n\n%s",
+			noun, kept[0].Expires.Format(time.RFC3339), undoCommand, x.lateUndo(kept))
+	}
+	if len(older) > 0 && (x.provider.undelete || !as[bool](x.config["discard_data"])) {
+		x.warn("has older deleted data too", "%s takes only the newest deletion of a name, which may be empty. You can choose an older one. %s", envUndelete, x.lateUndo(older))
 	}
 	return err
+}
+
+// lateUndo says how a resource that has been created gets the data of deletions. It gives their ids,
+// because a name means another deletion after each replacement.
+func (x *call) lateUndo(deletions []api.Deletion) string {
+	const most = 10
+	ciao := x.provider.ciao + " --tenant " + deletions[0].Tenant
+	text := "After the apply, this puts the deleted data in place of all that was written since:\n"
+	for _, d := range deletions[:min(most, len(deletions))] {
+		text += fmt.Sprintf("\n  # %s, deleted at %s, kept until %s\n  %s undelete %s %s --replace", d.Name, d.Deleted.Format(time.RFC3339), d.Expires.Format(time.RFC3339), ciao, d.Type, d.ID)
+	}
+	if len(deletions) > most {
+		text += "\n\n`" + ciao + " list deletions` shows the others."
+	}
+	if !deletions[0].Member {
+		text += "\n\nIts id may change, so then run this with the address of its block:\n\n  tofu state rm ADDRESS && " + strings.Trim(x.importCommand(), "`")
+	}
+	return text
 }
 
 // revive undeletes the data of a new resource if the user has asked for that. It sets x.ref if that
@@ -98,7 +126,7 @@ func (x *call) revive(noun, name string) error {
 	if !x.provider.undelete {
 		return nil
 	}
-	kept, err := x.kept(noun, name)
+	kept, _, err := x.kept(noun, name)
 	if err == nil && len(kept) == 0 && noun != "service" {
 		x.warn("was created anew", "The cluster keeps no deleted data of this name.")
 	}

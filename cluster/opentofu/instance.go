@@ -71,8 +71,8 @@ var instances = kind[instance]{
 			return cmp.Or(cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Target, b.Target))
 		})
 	},
-	stale: func(_ *call, old, want instance) (bool, error) {
-		return old.State == cluster.Failed && !want.Stopped, nil
+	stale: func(x *call, old, want instance) (bool, error) {
+		return x.unfinished || old.State == cluster.Failed && !want.Stopped, x.checkInheritedGroups(old)
 	},
 	check: checkInstance,
 	stake: func(x *call, ref string) (stake, error) {
@@ -109,7 +109,7 @@ func createInstance(x *call, want instance) error {
 		x.ref = made[0].ID
 		return adjustInstance(x, want, want, true)
 	}
-	x.warn("is back as it was", "It has the workload, environment, SSH keys and network that it was deleted with. If you have edited those since, only -replace applies them.")
+	x.warn("is back as it was", "It has the workload, environment, SSH keys and network that it was deleted with. If you have edited those since, only a replacement applies them. The next plan shows such edits, except those of the workload.")
 	old, err := readInstance(x, new(want))
 	if err != nil {
 		return err
@@ -140,8 +140,7 @@ func readInstance(x *call, known *instance) (instance, error) {
 		m.Volumes, err = x.addedVolumes(i)
 		return m, err
 	}
-	// These cannot change, but an undeleted instance may no longer report them.
-	m.WorkloadID, m.CreateInstances = known.WorkloadID, known.CreateInstances
+	m.WorkloadID = known.WorkloadID // an undeleted instance may no longer report it
 	seen := map[string]bool{}
 	for _, listed := range known.Volumes {
 		v, err := x.Volume(x.ctx, listed.Volume)
@@ -179,6 +178,25 @@ func (x *call) addedVolumes(i api.Instance) (added []api.InstanceVolume, err err
 	return added, err
 }
 
+// checkInheritedGroups reports an instance that should have its workload's groups, but has others.
+// It does not correct them, because both joining and leaving a group can allow more.
+func (x *call) checkInheritedGroups(i instance) error {
+	if !x.config["security_groups"].IsNull() || i.WorkloadID == "" {
+		return nil
+	}
+	w, err := x.Workload(x.ctx, i.WorkloadID)
+	switch has := *cmp.Or(i.SecurityGroups, new([]string)); {
+	case errors.Is(err, cluster.ErrNotFound):
+	case err != nil:
+		return err
+	case len(has) == 0 && len(w.SecurityGroups) > 0:
+		return problem("security_groups", `it is in none of its workload's groups, so nothing restricts it; set security_groups = ["%s"]`, strings.Join(w.SecurityGroups, `", "`))
+	case len(without(has, w.SecurityGroups))+len(without(w.SecurityGroups, has)) > 0:
+		x.warn("has other security groups than its workload", "It stays in %s. List the groups that it should have in security_groups.", strings.Join(has, ", "))
+	}
+	return nil
+}
+
 func checkInstance(x *call, old *instance, want instance) error {
 	var problems cluster.Problems
 	problems.AddIf(want.WorkloadID != unknownText && !cluster.ValidID(want.WorkloadID), "workload_id", "is not an id; use that of a ciao_workload resource or data source")
@@ -206,7 +224,7 @@ func checkInstance(x *call, old *instance, want instance) error {
 	request := want.request()
 	if old != nil {
 		request.Volumes = without(want.Volumes, old.Volumes)
-		if err := x.checkDetach(without(x.byID(old.Volumes), x.byID(want.Volumes))); err != nil {
+		if err := cmp.Or(x.checkInheritedGroups(*old), x.checkDetach(without(x.byID(old.Volumes), x.byID(want.Volumes)))); err != nil {
 			return err
 		}
 		problems.AddIf(w.Kind == cluster.KindVM && want.DiskMiB < old.DiskMiB, "disk_mib", "a VM's disk cannot shrink; set at least %d", old.DiskMiB)

@@ -59,7 +59,7 @@ func adjustInstance(x *call, old, want instance, isNew bool) error {
 	}
 	stop := err == nil && i.Desired != cluster.WantStopped && (want.Stopped || i.Kind != cluster.KindVM && len(detach)+len(attach) > 0)
 	step(stop, func() (api.Instance, error) { return x.StopInstance(x.ctx, x.ref) })
-	await(stop, client.Inactive)
+	await(stop || x.unfinished && want.Stopped, client.Inactive)
 	step(true, func() (api.Instance, error) { return i, x.changeVolumes(detach, attach) })
 	if err != nil && stop && !want.Stopped {
 		if len(detach) > 0 { // it could write where a volume should be
@@ -70,7 +70,7 @@ func adjustInstance(x *call, old, want instance, isNew bool) error {
 
 	resize := cmp.Or(want.VCPUs, i.VCPUs) != i.VCPUs || cmp.Or(want.MemoryMiB, i.MemoryMiB) != i.MemoryMiB || cmp.Or(want.DiskMiB, i.DiskMiB) != i.DiskMiB
 	step(resize, func() (api.Instance, error) { return x.ResizeInstance(x.ctx, x.ref, want.ResizeInstance) })
-	step(resize, func() (api.Instance, error) { return x.AwaitResized(x.ctx, i) })
+	step(resize || x.unfinished, func() (api.Instance, error) { return x.AwaitResized(x.ctx, i) })
 	needsRestart := resize && i.Resize != nil && !want.Stopped
 	step(needsRestart && isNew, func() (api.Instance, error) { return x.RestartInstance(x.ctx, x.ref) })
 	if needsRestart && !isNew && err == nil {
@@ -79,7 +79,8 @@ func adjustInstance(x *call, old, want instance, isNew bool) error {
 
 	start := !want.Stopped && (i.Desired == cluster.WantStopped || i.State == cluster.Failed)
 	step(start, func() (api.Instance, error) { return x.StartInstanceWithData(x.ctx, x.ref) })
-	await(start, started)
+	await(start || x.unfinished && !want.Stopped, started)
+	step(x.unfinished, func() (api.Instance, error) { return i, x.changeVolumes(nil, wanted) })
 	return err
 }
 

@@ -95,6 +95,7 @@ type externalIP struct {
 	Target string `json:"target_id,omitempty" doc:"id of the instance or service that it is attached to"`
 	Owned
 	Address string `json:"address" tf:"output fixed" doc:"the address, which is also its id"`
+	State   string `json:"state" tf:"output" doc:"such as reserved or mapped"`
 }
 
 var externalIPs = kind[externalIP]{
@@ -102,8 +103,9 @@ var externalIPs = kind[externalIP]{
 	doc:  "An address of a pool. It stays the same when its target changes.",
 	read: func(x *call, _ *externalIP) (externalIP, error) {
 		e, err := x.ExternalIP(x.ctx, x.ref)
-		return externalIP{e.Pool, cmp.Or(e.ServiceID, e.InstanceID), owned(e.Address.String(), e.Tenant), e.Address.String()}, err
+		return externalIP{e.Pool, cmp.Or(e.ServiceID, e.InstanceID), owned(e.Address.String(), e.Tenant), e.Address.String(), string(e.State)}, err
 	},
+	stale: func(x *call, _, _ externalIP) (bool, error) { return x.unfinished, nil },
 	check: func(x *call, _ *externalIP, want externalIP) error {
 		if want.Pool != "" {
 			if pool, err := x.ForTenant("").Pool(x.ctx, want.Pool); missing(err, "pool") || err == nil && pool.Name != want.Pool {
@@ -140,6 +142,9 @@ func (x *call) pointExternalIP(target string) error {
 		return problem("target_id", "no instance or service of the tenant has this id; correct it")
 	}
 	e, err := x.ExternalIP(x.ctx, x.ref)
+	if err == nil && target != "" && cmp.Or(e.ServiceID, e.InstanceID) == target && (e.State == cluster.ExternalMapping || e.State == cluster.ExternalMapped) {
+		return errorOf(x.AwaitExternalIP(x.ctx, x.ref, cluster.ExternalMapped))
+	}
 	if err == nil && e.InstanceID+e.ServiceID != "" {
 		_, err = x.DetachExternalIP(x.ctx, x.ref)
 	}

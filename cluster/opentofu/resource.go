@@ -211,6 +211,9 @@ func (x *call) importCommand() string {
 // unfinishedKey is in the private state of a resource whose last update has failed.
 const unfinishedKey = "unfinished"
 
+// An aftermath is the error of an update that has taken effect, and must not be repeated.
+type aftermath struct{ error }
+
 // Update keeps the old state if it fails, so that the next plan tries again.
 func (r *managed[M]) Update(ctx context.Context, request resource.UpdateRequest, response *resource.UpdateResponse) {
 	state, plan := valuesOf(request.State.Raw), valuesOf(request.Plan.Raw)
@@ -226,10 +229,14 @@ func (r *managed[M]) Update(ctx context.Context, request resource.UpdateRequest,
 				return cmp.Or(err, fmt.Errorf("somebody has changed its %s since the plan; plan again", strings.Join(changed, " and ")))
 			}
 		}
+		mark, _ := request.Private.GetKey(ctx, unfinishedKey)
+		x.unfinished = mark != nil
 		response.Private.SetKey(ctx, unfinishedKey, []byte("true"))
 		if err = r.update(x, r.decode(state), r.wanted(plan, x.config)); err == nil {
 			response.Private.SetKey(ctx, unfinishedKey, nil)
 			response.State.Raw, err = r.result(x, plan)
+		} else if errors.As(err, new(aftermath)) {
+			response.State.Raw, _ = r.result(x, plan)
 		}
 		return err
 	})

@@ -52,6 +52,19 @@ func (a attribute) refusesEmpty() bool {
 	return a.field.Tag.Get("null") == "refused" && (a.typ.Kind() == reflect.String || strings.HasSuffix(a.field.Tag.Get("json"), "omitzero"))
 }
 
+// emptyProblem explains refusesEmpty. It never advises removing a restriction.
+func (a attribute) emptyProblem() string {
+	switch {
+	case a.name == "inbound", a.name == "outbound":
+		return "is empty; list rules, or replace it with `no_" + a.name + " = true` to allow nothing"
+	case a.name == "allow":
+		return "is empty; list the clients that may use the route"
+	case a.is(sticky):
+		return "is empty or zero; give it a value, or remove the attribute"
+	}
+	return "is empty; give it a value"
+}
+
 func (a attribute) doc() string { return a.field.Tag.Get("doc") }
 
 func attributesOf(t reflect.Type, omit ...string) (all []attribute) {

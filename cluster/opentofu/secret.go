@@ -12,6 +12,7 @@ type secret struct {
 	Value   string `json:"value_wo,omitempty" null:"refused" tf:"write-only sensitive" doc:"1 byte to 64 KiB; required for a new secret, and left alone if unset"`
 	Base64  bool   `json:"base64,omitempty" tf:"local" doc:"value_wo is in base64"`
 	Trigger int    `json:"value_wo_version,omitempty" tf:"sticky" doc:"if set, value_wo is not compared, and is sent when this number changes; start with 1"`
+	NoWait  bool   `json:"no_wait,omitempty" tf:"local" doc:"do not wait for the services that a new value restarts"`
 	Owned
 	Version uint64 `json:"version" tf:"output" doc:"counts its values from 1"`
 }
@@ -38,6 +39,10 @@ var secrets = kind[secret]{
 		return m, err
 	},
 	stale: func(x *call, _, want secret) (bool, error) {
+		if x.unfinished { // waiting again would hold up a change that repairs the service
+			users, _ := x.restartedBy(want.Name)
+			x.warnUnready(users)
+		}
 		if want.Value == "" || !x.config["value_wo_version"].IsNull() {
 			return false, nil
 		}
@@ -46,7 +51,7 @@ var secrets = kind[secret]{
 	},
 	check: func(x *call, old *secret, want secret) error {
 		if old != nil {
-			x.warn("gets a new value", "The services that use it restart their instances.")
+			x.warn("gets a new value", "The services that use it restart their instances. If one also needs another change of this plan to work with the new value, set `no_wait = true`.")
 		}
 		return errorOf(want.try(x))
 	},
@@ -55,10 +60,7 @@ var secrets = kind[secret]{
 		x.ref = s.ID
 		return err
 	},
-	update: func(x *call, _, want secret) error {
-		want.Name = x.ref
-		return errorOf(x.StoreSecret(x.ctx, want.request(), true))
-	},
+	update:     rotateSecret,
 	overwrites: true,
 	remove:     func(x *call, _ secret) error { return x.DeleteSecret(x.ctx, x.ref) },
 }

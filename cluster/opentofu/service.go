@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -36,14 +37,31 @@ func halted(state api.ServiceState) bool {
 	return state == api.ServicePaused || state == api.ServiceFailed
 }
 
+func settled(state api.ServiceState) bool {
+	return state == api.ServiceReady || state == api.ServiceEnded
+}
+
+// staleService has apply wait for any update that has not succeeded, whoever began it.
+func staleService(x *call, old, _ service) (bool, error) {
+	if old.State != api.ServiceDegraded || x.unfinished {
+		return !settled(old.State), nil
+	}
+	s, err := x.Service(x.ctx, x.ref)
+	return s.Failure != nil && s.Failure.Cause == api.CauseExit, err
+}
+
+// withoutRollback returns the error of a wait for one service without the advice to roll back.
+func withoutRollback(err error) string {
+	text, _, _ := strings.Cut(err.Error(), "; use `ciao update service ")
+	return text
+}
+
 var services = kind[service]{
-	noun:      "service",
-	doc:       "Keeps instances of a workload running behind one name. A change of the workload is a rolling update.",
-	read:      readService,
-	normalize: normalizeService,
-	stale: func(x *call, old, _ service) (bool, error) {
-		return halted(old.State) || x.unfinished && old.State != api.ServiceReady, nil
-	},
+	noun:       "service",
+	doc:        "Keeps instances of a workload running behind one name. A change of the workload is a rolling update.",
+	read:       readService,
+	normalize:  normalizeService,
+	stale:      staleService,
 	check:      checkService,
 	stake:      stakeOfService,
 	create:     createService,
@@ -183,5 +201,9 @@ func updateService(x *call, old, want service) error {
 	if err != nil {
 		return err
 	}
-	return errorOf(x.WaitServices(x.ctx, []client.ServiceGoal{{Name: x.ref, Revision: applied.Revision}}, nil))
+	_, err = x.WaitServices(x.ctx, []client.ServiceGoal{{Name: x.ref, Revision: applied.Revision}}, nil)
+	if errors.Is(err, cluster.ErrConflict) && len(want.Workload.Secrets) > 0 {
+		return fmt.Errorf("%s\n\nCheck its workload and the values of its secrets (%s), and apply again", withoutRollback(err), strings.Join(want.Workload.Secrets, ", "))
+	}
+	return err
 }

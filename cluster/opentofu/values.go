@@ -69,14 +69,35 @@ func decodeObject(from values, to reflect.Value, attributes []attribute, prefix 
 			continue
 		}
 		decodeValue(value, field, a.nested, prefix+a.name, problems)
-		problems.AddIf(a.refusesEmpty() && value.IsKnown() && isEmpty(field), prefix+a.name, "is empty or zero; give it a value, or remove the attribute")
+		problems.AddIf(a.refusesEmpty() && value.IsKnown() && isEmpty(field), prefix+a.name, "%s", a.emptyProblem())
+		if a.name == "ssh_keys" {
+			field.Set(reflect.ValueOf(keyLines(field.Interface().([]string))))
+		}
 	}
+}
+
+// keyLines reads the contents of files with SSH keys, as `ciao --ssh-key` does. One that does not
+// contain a public key stays whole, for the controller to refuse.
+func keyLines(files []string) (keys []string) {
+	for _, text := range files {
+		var lines []string
+		for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+				lines = append(lines, line)
+			}
+		}
+		if lines == nil || strings.Contains(text, "PRIVATE KEY") || strings.HasPrefix(lines[0], "PuTTY") {
+			lines = []string{text}
+		}
+		keys = append(keys, lines...)
+	}
+	return keys
 }
 
 func decodeValue(from tftypes.Value, to reflect.Value, nested []attribute, at string, problems *cluster.Problems) {
 	switch t := to.Type(); {
 	case from.IsNull():
-		problems.Add(at, "is null; give it a value, or remove it from the list")
+		problems.Add(at, "is null; give it a value")
 	case !from.IsKnown():
 		if t == reflect.TypeFor[string]() {
 			to.SetString(unknownText)

@@ -30,6 +30,7 @@ var volumes = kind[volume]{
 	doc:       "Storage that outlives instances. The attributes image, volume, from and part give its first content, and are ignored once it exists.",
 	read:      readVolume,
 	normalize: func(v *volume) { v.Backup = cmp.Or(v.Backup, new(true)) },
+	stale:     func(x *call, _, _ volume) (bool, error) { return x.unfinished, nil },
 	check: func(x *call, old *volume, want volume) error {
 		request := want.request()
 		if old != nil {

@@ -170,7 +170,9 @@ func TestInterruptedCreationIsRecorded(t *testing.T) {
 	a.SetProbe("web-1", cluster.HealthStarting)
 	p.Run(1, "tofu apply & until ciao show instance web-1; do kill -0 $!; done >/dev/null 2>&1; kill -TERM $!; wait $!")
 	p.Run(0, "tofu untaint ciao_service.web")
-	p.Settled()
+	p.Run(2, "tofu plan -detailed-exitcode", "0 to add, 1 to change")
+	a.SetProbe("web-1", cluster.HealthPassing)
+	p.Apply("0 added")
 }
 
 func TestGeneratedSecret(t *testing.T) {
@@ -271,6 +273,9 @@ func TestInstanceMistakes(t *testing.T) {
 	p.Run(1, "tofu plan", "would leave its workload's groups")
 	p.Edit("[]", "null")
 	p.Apply()
+	p.Run(1, "ciao detach security-group db db; tofu plan", `set security_groups = ["db"]`)
+	p.Edit("null", `["db"]`)
+	p.Apply("1 changed")
 	p.Edit("true }]", `true }, { volume = "typo", target = "/c" }]`)
 	p.Run(0, "! tofu apply && ciao show instance db -f '{{.state}} since start {{.generation}}'", "active since start 1")
 }
