@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/singlevm"
+	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
 
 // BenchmarkSlowLogReader runs `ciao logs --all --follow` with an output that nobody reads. It
@@ -79,11 +80,8 @@ func BenchmarkSlowLogReader(b *testing.B) {
 }
 
 func (m *machine) controllerMiB() float64 {
-	for _, u := range m.daemons() {
-		if u.name == "controller" {
-			return mebibytes(u.anonymous)
-		}
-	}
-	m.Fatal("no controller runs")
-	return 0
+	controller := machinetest.Find(m, machinetest.Words("ciao", "run", "controller"))[0]
+	u, err := readUsage(fmt.Sprint("/proc/", controller.PID))
+	require.NoError(m, err)
+	return mebibytes(u.anonymous)
 }
