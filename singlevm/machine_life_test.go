@@ -24,14 +24,14 @@ import (
 // A virtual machine is created, runs, is stopped, started and deleted, and at each of these steps
 // something that it needs is killed; three lives have each victim at each step. It becomes what was
 // asked for, in one QEMU or none, with the address, the MAC and the disk that it had; the quota is
-// exact, and nothing of it is left on the machine.
+// exact, and only the end of its log is left on the machine, or nothing after a purge.
 func TestMachineVMUnderKills(t *testing.T) {
 	require.Slow(t)
 	if require.RanOnOwnMachine(t) {
 		return
 	}
 	require.QEMU(t)
-	l := &lives{newUnderKills(t, 3)}
+	l := &lives{underKills: newUnderKills(t, 3)}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*commandLimit)
 	defer cancel()
 	// It boots from an empty disk: nothing but its firmware runs, which is enough.
@@ -43,7 +43,10 @@ func TestMachineVMUnderKills(t *testing.T) {
 		t.Fatal(err)
 	}
 	order := []string{"launcher", "qemu", "cnci"}
-	for range order {
+	for n := range order {
+		if l.purges = n == len(order)-1; l.purges {
+			l.blue = l.blue.Purging()
+		}
 		began := time.Now()
 		l.life(ctx, order)
 		t.Logf("a life under kills of %v: %.1f s", order, time.Since(began).Seconds())
@@ -56,7 +59,10 @@ func TestMachineVMUnderKills(t *testing.T) {
 // mortal is what the virtual machine is called, and its workload.
 const mortal = "mortal"
 
-type lives struct{ *underKills }
+type lives struct {
+	*underKills
+	purges bool
+}
 
 // life takes a virtual machine from its creation to its end, with a kill at each step, in this
 // order.
@@ -171,10 +177,13 @@ func (l *lives) traces(i api.Instance) map[string][]string {
 	return found
 }
 
-// nothingOf waits until there is no trace of an instance, and its volume is gone.
+// nothingOf waits until there is no trace of an instance but its kept log, and its volume is gone.
 func (l *lives) nothingOf(i api.Instance, volume string) {
 	l.Helper()
-	var left map[string][]string
+	var left, want map[string][]string
+	if !l.purges {
+		want = map[string][]string{"files": {filepath.Join(node{layout{DefaultDirectory}, 1}.directory(), "kept-logs", i.ID+"."+i.Tenant)}}
+	}
 	defer func() {
 		if l.Failed() {
 			l.Logf("left of the virtual machine: %q", left)
@@ -183,7 +192,7 @@ func (l *lives) nothingOf(i api.Instance, volume string) {
 	machinetest.Eventually(l, "nothing is left of the deleted virtual machine", settleLimit, func() bool {
 		left = l.traces(i)
 		maps.DeleteFunc(left, func(_ string, found []string) bool { return len(found) == 0 })
-		return len(left) == 0 && !exists(volume)
+		return maps.EqualFunc(left, want, slices.Equal) && !exists(volume)
 	})
 }
 
