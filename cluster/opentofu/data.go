@@ -102,8 +102,8 @@ func (x *call) announceKept(noun, name string) error {
 	return err
 }
 
-// lateUndo says how a resource that has been created gets the data of deletions. It gives their ids,
-// because a name means another deletion after each replacement.
+// lateUndo says how a resource that has been created gets the data of deletions. It gives their
+// ids, because a name means another deletion after each replacement.
 func (x *call) lateUndo(deletions []api.Deletion) string {
 	const most = 10
 	ciao := x.provider.ciao + " --tenant " + deletions[0].Tenant

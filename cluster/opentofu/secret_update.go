@@ -64,7 +64,8 @@ func (x *call) warnUnready(users []api.Service) {
 }
 
 // awaitRestarts waits for the revisions that the controller creates shortly after a rotation, so
-// that a following update does not race with them. A service that is not ready may get none for now.
+// that a following update does not race with them. A service that is not ready may get none for
+// now.
 func (x *call) awaitRestarts(users []api.Service, untilReady bool) error {
 	ctx, cancel := context.WithTimeout(x.ctx, 5*time.Second)
 	defer cancel()
