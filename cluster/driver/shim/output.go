@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -141,9 +142,8 @@ func (r *reader) more() (chunks []driver.LogChunk, err error) {
 		chunks, err = r.rest(r.file)
 	}
 	at := slices.IndexFunc(files, func(file *os.File) bool { return sameFile(file, r.file) })
-	// After two rotations nothing tells whether there were more.
-	gap, full := r.file != nil && at < 0, r.file == nil && len(files) > 1
-	if r.whole { // the same goes for a rotation before the first look
+	gap, full := r.file != nil && at < 0 && !r.shim.droppedLast(r.file), r.file == nil && len(files) > 1
+	if r.whole { // a rotation before the first look may have removed output too
 		r.incomplete, gap = r.incomplete || gap || full, false
 	}
 	for _, file := range files[at+1:] {
@@ -179,6 +179,14 @@ func (s Shim) openOutput() (files []*os.File, err error) {
 		}
 	}
 	return files, nil
+}
+
+// droppedLast reports whether no rotation has begun since the one that removed an open file. If so,
+// the output files that were opened before this call continue it.
+func (s Shim) droppedLast(file *os.File) bool {
+	dropped, _ := os.ReadFile(s.File(droppedFile)) // the scripts of older releases write none
+	info, err := file.Stat()
+	return err == nil && string(dropped) == fmt.Sprintln(info.Sys().(*syscall.Stat_t).Ino)
 }
 
 func sameFile(a, b *os.File) bool {

@@ -35,6 +35,7 @@ var script string
 //	stopped    exists if the program was asked to end
 //	killed     exists if it did not end within the grace time
 //	output     what the program printed; output.1 has what came before
+//	dropped    the inode number of the output file that the last rotation removed
 //	times-*    when it was printed; see times.go
 const (
 	lockFile    = "lock"
@@ -44,6 +45,7 @@ const (
 	killedFile  = "killed"
 	outputFile  = "output"
 	olderFile   = "output.1"
+	droppedFile = "dropped"
 )
 
 // Shim runs one program. All methods may be called from many goroutines and processes.

@@ -18,6 +18,7 @@ keep() {
 	while :; do
 		size=$(wc -c <output)
 		if [ "${size:-0}" -ge "$limit" ]; then
+			stat -c %i output.1 >dropped
 			mv output output.1
 			size=0
 		fi

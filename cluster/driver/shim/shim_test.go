@@ -16,6 +16,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 )
 
@@ -194,6 +195,32 @@ func TestLimitedOutput(t *testing.T) {
 		var text bytes.Buffer
 		if err := s.Logs(t.Context(), lines, false, &text); err != nil || text.String() != want {
 			t.Errorf("the last %d lines are %q, %v; want %q", lines, text.String(), err, want)
+		}
+	}
+}
+
+// A follower has its file open, so it misses nothing until the third rotation.
+func TestSlowFollowerIsToldOnlyOfRealGaps(t *testing.T) {
+	for printed, want := range map[string]string{"abbc": "aabbc", "abbccd": "aa\n" + shim.Missed + "ccd"} {
+		s := shim.Shim{Directory: t.TempDir(), Owner: "the test's"}
+		if err := syscall.Mkfifo(s.File("go"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		start(t, s, 2, "printf a; cat go")
+		var got string
+		err := s.TimedLogs(t.Context(), driver.LogQuery{Lines: -1, Follow: true}, func(chunks []driver.LogChunk) error {
+			for _, chunk := range chunks {
+				if got += string(chunk.Text); got == "a" {
+					if err := os.WriteFile(s.File("go"), []byte(printed), 0o600); err != nil {
+						return err
+					}
+					ends(t, s)
+				}
+			}
+			return nil
+		})
+		if err != nil || got != want {
+			t.Errorf("the follower got %q, %v; want %q", got, err, want)
 		}
 	}
 }
