@@ -35,7 +35,8 @@ func (s *session) createAPIKey() *cli.Command {
   ciao create api-key monitor --role viewer --valid-for 365d
   ciao create api-key prometheus --role metrics`,
 		Description: `The key is printed only once. Use it by setting CIAO_API_KEY, CIAO_CONTROLLER and
-CIAO_CA_CERT_FILE. It can never do more than you can, and stops working when you lose access.
+CIAO_CA_CERT_FILE, or CIAO_CA_CERT for the certificate's text. It can never do more than you
+can, and stops working when you lose access.
 A key with the role metrics can only read the controllers' /metrics; an operator creates it.`,
 		Flags: []cli.Flag{
 			roleFlag(&role, "`ROLE`: viewer, member (default), owner, operator or metrics", cluster.RoleMetrics),
