@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -38,23 +39,14 @@ var secrets = kind[secret]{
 		}
 		return m, err
 	},
-	stale: func(x *call, _, want secret) (bool, error) {
-		if x.unfinished { // waiting again would hold up a change that repairs the service
-			users, _ := x.restartedBy(want.Name)
-			x.warnUnready(users)
-		}
-		if want.Value == "" || !x.config["value_wo_version"].IsNull() {
-			return false, nil
+	stale: func(x *call, old, want secret) (bool, error) {
+		if x.unfinished || !x.sendsValue(old, want) {
+			return x.unfinished, nil
 		}
 		plan, err := want.try(x)
 		return err != nil || plan.Secrets[0] != api.PutUnchanged, nil // check reports the error
 	},
-	check: func(x *call, old *secret, want secret) error {
-		if old != nil {
-			x.warn("gets a new value", "The services that use it restart their instances. If one also needs another change of this plan to work with the new value, set `no_wait = true`.")
-		}
-		return errorOf(want.try(x))
-	},
+	check: checkSecret,
 	create: func(x *call, want secret) error {
 		s, err := x.StoreSecret(x.ctx, want.request(), false)
 		x.ref = s.ID
@@ -63,6 +55,25 @@ var secrets = kind[secret]{
 	update:     rotateSecret,
 	overwrites: true,
 	remove:     func(x *call, _ secret) error { return x.DeleteSecret(x.ctx, x.ref) },
+}
+
+// sendsValue reports whether an update sends the configured value, which may equal the stored one.
+func (x *call) sendsValue(old, want secret) bool {
+	return old.Trigger != want.Trigger || want.Value != "" && x.config["value_wo_version"].IsNull()
+}
+
+func checkSecret(x *call, old *secret, want secret) error {
+	if x.unfinished && !want.NoWait {
+		x.warn("waits for its services again", "Its last update has failed. If another change of this plan repairs them, set `no_wait = true`.")
+	}
+	if old != nil && !x.sendsValue(*old, want) {
+		return nil
+	}
+	plan, err := want.try(x)
+	if old != nil && !slices.Contains(plan.Secrets, api.PutUnchanged) {
+		x.warn("gets a new value", "The services that use it restart their instances. If one also needs another change of this plan to work with the new value, set `no_wait = true`.")
+	}
+	return err
 }
 
 type sshKey struct {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,23 +11,27 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// rotateSecret stores a value, and waits for the services that were ready. The others may need a
-// change that OpenTofu only makes after this one.
+// rotateSecret stores a value, and waits for the services that use it.
 func rotateSecret(x *call, old, want secret) error {
 	users, err := x.restartedBy(old.Name)
 	if err != nil {
 		return err
 	}
-	want.Name = x.ref
-	stored, err := x.StoreSecret(x.ctx, want.request(), true)
-	if err != nil || stored.Version == old.Version {
-		return err
+	rotated := false
+	if want.Name = x.ref; x.sendsValue(old, want) {
+		stored, err := x.StoreSecret(x.ctx, want.request(), true)
+		if err != nil {
+			return err
+		}
+		rotated = stored.Version != old.Version
 	}
-	x.warnUnready(users)
-	if err := x.awaitRestarts(users, !want.NoWait); err != nil {
+	if !rotated && !x.unfinished {
+		return nil
+	}
+	if err := x.awaitUsers(users, rotated, !want.NoWait); err != nil {
 		return aftermath{fmt.Errorf("its new value is stored, but not all its services are ready: %s\n\n"+
 			"No rollback brings the old value back. If the new one is wrong, correct value_wo, and raise value_wo_version if you set it. "+
-			"Then apply again, which also makes the remaining changes of this plan", withoutRollback(err))}
+			"If it is right, repair the service, or set `no_wait = true` to go on with the other changes of this plan. Then apply again", withoutRollback(err))}
 	}
 	return nil
 }
@@ -55,53 +60,56 @@ func (x *call) restartedBy(name string) (users []api.Service, err error) {
 	return users, err
 }
 
-func (x *call) warnUnready(users []api.Service) {
-	for _, s := range users {
-		if !settled(s.State) {
-			x.warn("does not wait for service "+s.Name, "That service was already %s. To see its state:\n\n  %s --tenant %s explain service %s", s.State, x.provider.ciao, s.Tenant, s.Name)
-		}
-	}
-}
-
-// awaitRestarts waits for the revisions that the controller creates shortly after a rotation, so
-// that a following update does not race with them. A service that is not ready may get none for
-// now.
-func (x *call) awaitRestarts(users []api.Service, untilReady bool) error {
+// awaitUsers waits for the services that were ready. The others may need a change that OpenTofu
+// only makes after this one. A retry waits for all, because the failed update may have broken them.
+func (x *call) awaitUsers(users []api.Service, rotated, untilReady bool) error {
 	ctx, cancel := context.WithTimeout(x.ctx, 5*time.Second)
 	defer cancel()
 	brief := *x
 	brief.ctx = ctx
 	var goals []client.ServiceGoal
 	for _, before := range users {
-		var now api.Service
-		revised := func() (_ bool, err error) {
-			now, err = x.Service(x.ctx, before.ID)
-			return now.Revision != before.Revision, err
+		// The controller creates a revision shortly after a rotation, and a following update must
+		// not race with that. A service that is not ready may get none for now.
+		goal, wasReady := client.ServiceGoal{Name: before.Name, Revision: before.Revision}, settled(before.State)
+		revised := func() (bool, error) {
+			now, err := x.Service(x.ctx, before.ID)
+			goal.Revision = cmp.Or(now.Revision, goal.Revision)
+			return !rotated || goal.Revision != before.Revision, err
 		}
-		what := "service " + before.Name + " restarts"
-		if !untilReady || !settled(before.State) {
+		if what := "service " + before.Name + " restarts"; !untilReady || !wasReady {
 			_ = brief.poll(what, revised)
-		} else if err := x.poll(what, revised); err == nil {
-			goals = append(goals, client.ServiceGoal{Name: now.Name, Revision: now.Revision})
-		} else if !missing(err, "service") {
+		} else if err := x.poll(what, revised); err != nil && !missing(err, "service") {
+			return err
+		}
+		if untilReady && (wasReady || x.unfinished) {
+			goals = append(goals, goal)
+		} else if !wasReady {
+			x.warn("does not wait for service "+before.Name, "That service was already %s. To see its state:\n\n  %s --tenant %s explain service %s",
+				before.State, x.provider.ciao, before.Tenant, before.Name)
+		}
+	}
+	for _, goal := range goals {
+		if err := x.awaitFinalState(goal); err != nil {
 			return err
 		}
 	}
-	// The same run may update or delete a service meanwhile, so only its final state counts.
-	for _, goal := range goals {
-		for {
-			_, err := x.WaitServices(x.ctx, []client.ServiceGoal{goal}, nil)
-			if err == nil {
-				break
-			}
-			now, unread := x.Service(x.ctx, goal.Name)
-			if missing(unread, "service") || now.State == api.ServiceDeleting {
-				break
-			} else if unread != nil || now.Revision == goal.Revision {
-				return err
-			}
-			goal.Revision = now.Revision
-		}
-	}
 	return nil
+}
+
+// awaitFinalState waits for a service that the same run may update or delete meanwhile.
+func (x *call) awaitFinalState(goal client.ServiceGoal) error {
+	for {
+		_, err := x.WaitServices(x.ctx, []client.ServiceGoal{goal}, nil)
+		if err == nil {
+			return nil
+		}
+		now, unread := x.Service(x.ctx, goal.Name)
+		if missing(unread, "service") || now.State == api.ServiceDeleting {
+			return nil
+		} else if unread != nil || now.Revision == goal.Revision {
+			return err
+		}
+		goal.Revision = now.Revision
+	}
 }

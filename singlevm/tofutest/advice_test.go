@@ -56,7 +56,8 @@ func TestSecretAwaitsServices(t *testing.T) {
 	for _, name := range []string{"web-1", "web-2"} {
 		a.SetProbe(name, cluster.HealthFailing)
 	}
-	if out := p.Run(1, "tofu apply", "1 to change", "its secrets (key)"); strings.Contains(out, "ciao rollback") {
+	p.Edit(`"v3"`, "\"v3\"\nno_wait = true")
+	if out := p.Run(1, "tofu apply", "2 to change", "its secrets (key)"); strings.Contains(out, "ciao rollback") {
 		t.Error(out)
 	}
 
@@ -64,13 +65,34 @@ func TestSecretAwaitsServices(t *testing.T) {
 	for _, name := range []string{"web-1", "web-2"} {
 		a.SetProbe(name, cluster.HealthPassing)
 	}
-	p.Edit("v3", "v4", "= 4", "= 5", `"10m"`, `"0s"`, "1s", "5m")
+	p.Edit("\nno_wait = true", "", "v3", "v4", "= 4", "= 5", `"10m"`, `"0s"`, "1s", "5m")
 	p.Apply("2 changed", "does not wait for service web")
 
 	p.Edit(`"0s"`, `"10m"`)
 	p.Apply()
 	p.Edit(`"v4"`, "\"v5\"\nno_wait = true", "= 5", "= 6", `"10m"`, `"0s"`)
 	p.Apply("2 changed")
+}
+
+// No other resource reports a service that is not in the configuration.
+func TestSecretFailsUntilItsServicesRecover(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	p, _ := start(t, block("secret", "key", "value_wo = uuid(); value_wo_version = 1"))
+	p.Apply()
+	p.Write("web.yaml", `{name: shop, workloads: [{name: web, kind: container, image: busybox, secrets: [key]}],
+  services: [{name: web, workload: web, update: {stable: 0s}}]}`)
+	p.Run(0, "ciao apply web.yaml; sed -i s/0s/10m/ web.yaml; ciao apply web.yaml")
+	p.Edit("= 1", "= 2")
+	p.Run(1, "tofu apply & until ciao show service web -f '{{.state}}' | grep -qv ready; do kill -0 $!; done; ciao update service web --pause || :; wait $!")
+	if out := p.Run(1, "tofu apply", "waits for its services again", "service web is paused"); strings.Contains(out, "gets a new value") {
+		t.Error(out)
+	}
+	p.Edit("= 2", "= 3")
+	p.Run(1, "tofu apply", "gets a new value", "service web is paused")
+	p.Run(0, "sed -i s/10m/0s/ web.yaml; ciao apply web.yaml; ciao update service web --resume")
+	p.Apply("1 changed")
+	p.Run(0, "ciao show secret key -f '{{.version}} values'", "3 values") // no retry has sent one
 }
 
 func TestUndeleteAfterApply(t *testing.T) {
