@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,13 +30,13 @@ import (
 // world runs the loop on a store with one node. It is also the receiver of all channels.
 type world struct {
 	Loop
-	t      testing.TB
-	resign func()
+	t       testing.TB
+	resign  func()
+	surveys atomic.Int64
 
 	mu       sync.Mutex
 	down     string                            // the address that does not answer
 	attempts map[string][]cluster.Notification // by the channel's name
-	surveys  int
 }
 
 func (*world) DeriveKey(string) ([]byte, error) { return make([]byte, 32), nil }
@@ -49,7 +50,7 @@ func newWorld(t testing.TB) *world {
 	require.NoError(t, err)
 	w.Manager = &Manager{Store: db, Vault: vault, Sender: w, Cluster: "lab"}
 	w.Machines = func(context.Context, string) survey.Machines {
-		w.with(func() { w.surveys++ })
+		w.surveys.Add(1)
 		return survey.Machines{Node: func(n cluster.Node) *cluster.Concern { return attention.Node(n, cluster.Amount{}) }}
 	}
 	w.setNode(cluster.NodeReady)
@@ -131,17 +132,17 @@ func (w *world) row(c cluster.Channel) cluster.Channel {
 func TestIdleLoopNeitherSurveysWithoutChannelsNorWrites(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.addChannel(state.Operator, "beat", cluster.ChannelHeartbeat)
-		if beats := len(w.after(10*time.Minute, "beat")); w.surveys > 0 || beats != 11 {
-			t.Errorf("%d surveys and %d heartbeats in ten minutes", w.surveys, beats)
+		if beats := len(w.after(10*time.Minute, "beat")); w.surveys.Load() > 0 || beats != 11 {
+			t.Errorf("%d surveys and %d heartbeats in ten minutes", w.surveys.Load(), beats)
 		}
 		w.addChannel(state.Operator, "a", cluster.ChannelSlack)
 		w.addChannel(state.Operator, "b", cluster.ChannelSlack)
 		for _, node := range []cluster.NodeState{cluster.NodeMissing, cluster.NodeReady} {
 			w.setNode(node)
 			w.after(5*time.Minute, "")
-			revision, surveys := w.Store.Latest().Revision(), w.surveys
-			if w.after(2*time.Hour, ""); w.Store.Latest().Revision() != revision || w.surveys-surveys != int(2*time.Hour/period) {
-				t.Errorf("with a %s node: %d writes and %d surveys", node, w.Store.Latest().Revision()-revision, w.surveys-surveys)
+			revision, surveys := w.Store.Latest().Revision(), w.surveys.Load()
+			if w.after(2*time.Hour, ""); w.Store.Latest().Revision() != revision || w.surveys.Load()-surveys != int64(2*time.Hour/period) {
+				t.Errorf("with a %s node: %d writes and %d surveys", node, w.Store.Latest().Revision()-revision, w.surveys.Load()-surveys)
 			}
 		}
 	})
