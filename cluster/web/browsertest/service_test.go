@@ -26,6 +26,7 @@ func TestEditAndRollBackAService(t *testing.T) {
 	put := func() {
 		t.Helper()
 		request := api.PutService{Workload: "app", Recipe: &recipe, Project: "shop", Count: new(2), Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}}
+		request.Update.OnFailure = cluster.PauseOnFailure // an automatic rollback would race with the browser
 		_, err := owner.Client.PutService(ctx, "app", request)
 		require.NoError(t, err)
 	}
