@@ -146,7 +146,7 @@ func TestServiceLossesNeedConsent(t *testing.T) {
 }
 
 func TestServiceIsRolledBackToAnyRevision(t *testing.T) {
-	a := withApp(t, api.PutService{}, container("app:1"))
+	a := withApp(t, api.PutService{Update: cluster.UpdatePolicy{OnFailure: cluster.PauseOnFailure}}, container("app:1"))
 	a.amend(container("app:2"))
 	a.settle()
 	stale := a.Get(appPage + "/rollback?to=1")
