@@ -70,7 +70,7 @@ func (x *call) awaitUsers(users []api.Service, rotated, untilReady bool) error {
 	var goals []client.ServiceGoal
 	for _, before := range users {
 		// The controller creates a revision shortly after a rotation, and a following update must
-		// not race with that. A service that is not ready may get none for now.
+		// not race with that. A service that is rolling back gets no new revision.
 		goal, wasReady := client.ServiceGoal{Name: before.Name, Revision: before.Revision}, settled(before.State)
 		revised := func() (bool, error) {
 			now, err := x.Service(x.ctx, before.ID)

@@ -74,7 +74,7 @@ func TestSecretAwaitsServices(t *testing.T) {
 	p.Apply("2 changed")
 }
 
-// No other resource reports a service that is not in the configuration.
+// The service is not in the configuration, so only the secret can report its failure.
 func TestSecretFailsUntilItsServicesRecover(t *testing.T) {
 	require.Slow(t)
 	t.Parallel()

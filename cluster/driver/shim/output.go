@@ -181,8 +181,8 @@ func (s Shim) openOutput() (files []*os.File, err error) {
 	return files, nil
 }
 
-// droppedLast reports whether no rotation has begun since the one that removed an open file. If so,
-// the output files that were opened before this call continue it.
+// droppedLast reports whether the latest rotation removed this file, so that no output after it is
+// lost. Call it after opening the newer files, because another rotation may begin at any time.
 func (s Shim) droppedLast(file *os.File) bool {
 	dropped, _ := os.ReadFile(s.File(droppedFile)) // the scripts of older releases write none
 	info, err := file.Stat()
