@@ -13,7 +13,7 @@ import (
 
 var (
 	errOtherRun = errors.New("the session belongs to an earlier conversation")
-	errStale    = errors.New("a newer connection of this session exists")
+	errStale    = errors.New("a newer connection with this identity exists")
 )
 
 // serve handles a connection from the gate to its end.
@@ -134,7 +134,12 @@ func (s *Server) admit(ctx context.Context, l *link, hi greeting) (*peer, greeti
 		if old != nil && slices.Contains(old.former, hi.session) {
 			return nil, greeting{}, ErrSuperseded
 		}
+		// The hello of a killed process can be read after its successor's. A live one dials again.
+		if old != nil && old.session != hi.session && l.opened.Before(old.opened) {
+			return nil, greeting{}, errStale
+		}
 		p := newPeer(ctx, hi.identity, hi.session, s.identity.ID, &s.limits)
+		p.opened = l.opened
 		if old != nil && old.session != hi.session {
 			p.supersedes(old)
 		}

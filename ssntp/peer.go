@@ -9,7 +9,8 @@ import (
 // peer is the hub's side of a session with one process.
 type peer struct {
 	identity Identity
-	session  ID // drawn by the peer's process
+	session  ID        // drawn by the peer's process
+	opened   time.Time // when its first connection was accepted
 	endpoint *endpoint
 
 	// Guarded by the lock of the endpoint.

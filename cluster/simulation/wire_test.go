@@ -3,10 +3,8 @@ package simulation
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"sync"
-	"time"
 )
 
 // wire is what connects one machine with the scheduler. It can be cut, frozen and blocked, all
@@ -89,16 +87,10 @@ func pair(ctx context.Context) (a, b net.Conn, err error) {
 	return a, b, err
 }
 
-// end returns when the scheduler has closed its side. Otherwise it could read a killed daemon's
-// hello after that of its successor, which would exit as superseded. A real supervisor would start
-// the successor again, but a fleet has none.
 func (l *line) end() {
 	l.once.Do(func() {
 		close(l.done)
 		l.near.Close()
-		_ = l.far.SetDeadline(time.Now().Add(5 * time.Second))
-		_ = l.far.(*net.TCPConn).CloseWrite()
-		_, _ = io.Copy(io.Discard, l.far)
 		l.far.Close()
 	})
 }
