@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
 )
 
 // target is where containers of these tests find a volume.
@@ -49,6 +50,20 @@ func data(ctx context.Context, t *bat.T) {
 		t.Errorf("the volume was on node %s and is on %s; the second instance ran on %s", first.Node, now.Node, second.Node)
 	}
 	counted(ctx, t, tenant, "without instances", 1, 4)
+}
+
+func shutdown(ctx context.Context, t *bat.T) {
+	tenant := t.Tenant(ctx)
+	tenant.Volume(ctx, api.CreateVolume{Name: "data", SizeMiB: 4})
+	saver := t.Cluster.Container("saver", "trap 'sleep 0.3; echo saved > /data/word; exit' TERM; touch /data/ready; sleep 3600 & wait")
+	saver.StopGrace = "1m"
+	tenant.Workload(ctx, saver)
+	running := tenant.Active(ctx, tenant.Create(ctx, api.CreateInstances{Workload: "saver", Name: "saver", Volumes: []api.InstanceVolume{at("data")}}))
+	t.Ciao(ctx, tenant.ID, "exec", "saver", "--", "sh", "-c", "until [ -e /data/ready ]; do sleep 0.1; done").Works(t, "wait for the signal handler")
+	_, err := tenant.API.DeleteInstance(ctx, "saver")
+	t.Need(err, "delete the instance")
+	tenant.Await(ctx, running, bat.GoneTime, client.Deleted)
+	once(ctx, t, tenant, "grep saved /data/word", at("data"))
 }
 
 func fromVolume(ctx context.Context, t *bat.T) {

@@ -34,6 +34,14 @@ func Suite() bat.Suite {
 			Run:         data,
 		},
 		{
+			Name:        "Shutdown",
+			Summary:     "A deleted instance can save its data to its volume.",
+			Description: "Deletes a running container that writes to its volume only after its stop signal.",
+			Expected:    "The next container reads the data.",
+			AnyStorage:  true,
+			Run:         shutdown,
+		},
+		{
 			Name:        "AttachDetach",
 			Summary:     "A volume can be attached to a stopped instance and detached from it.",
 			Description: "Attaches a volume to a stopped container, which writes to it when started. Then detaches it and mounts it in another.",

@@ -59,6 +59,7 @@ type memory struct {
 	stays     bool     // it stays on a node that is being evacuated
 	revivals  int      // starts of a CNCI since it was last active
 	flaps     flaps
+	shutdown  shutdown
 }
 
 // surroundings are what the next step of an instance depends on beside the instance itself.
@@ -73,6 +74,7 @@ type surroundings struct {
 	leaving     bool          // its node is being evacuated and takes nothing new
 	succeeded   bool          // its replacement is active
 	stays       bool          // it has local data, or no other node suits it
+	stopsFirst  bool          // before it is deleted
 	refused     int           // instances of its tenant that have found no node
 	company     company       // the others that it must share a node with
 	ready       bool          // its subnet's CNCI serves it and its node
@@ -277,7 +279,7 @@ func (d decider) deleting() decision {
 	if d.i.Node == "" {
 		return decision{action: forget}
 	}
-	next := d.tell(withdraw, "delete it")
+	next := d.stopOrDelete()
 	if d.s.lost.IsZero() || !d.s.linked {
 		return next
 	}

@@ -108,7 +108,7 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 	if next, ok := state.Successor(view, i); ok {
 		s.succeeded = next.State == cluster.Active
 	}
-	s.company = r.companyOf(view, i)
+	s.company, s.stopsFirst = r.companyOf(view, i), stopsFirst(view, i)
 	s.leaving = i.Node != "" && r.node(i.Node).leaving()
 	if s.leaving {
 		s.stays = state.NoOtherNode(view, r.overcommit, i) != ""

@@ -168,6 +168,9 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 	if m.settle(i); !i.IsCNCI() {
 		m.tenant = i.Tenant
 	}
+	if i.State == cluster.Deleting && state.Ended(before.State) {
+		m.shutdown.over = true
+	}
 	r.wake(i.ID)
 	r.intake.observeInstance(&i, before.ID == "")
 	r.wakeGroup(before, i)

@@ -220,6 +220,10 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 				return nil, err
 			}
 		}
+		if before.Node == node && report.Generation == before.Generation && r.shuttingDown(tx, before) {
+			grace := before.StopGrace()
+			return func() { r.shutdownReport(node, report, grace, came) }, nil
+		}
 		now, known := time.Now().UTC(), before
 		if i := before; i.Node != node && state.Restored(tx) && !awaitsRestore(tx, i) {
 			switch r.believe(i, node, report, now) {
