@@ -130,7 +130,7 @@ func TestMachineOpenTofu(t *testing.T) {
 	}
 	p.Run(0, backUp)
 	p.Forget(ids)
-	p.Apply("10 imported, 0 added, 1 changed, 0 destroyed") // it records the VM's new workload
+	p.Apply("10 imported, 0 added, 1 changed, 0 destroyed", "only records workload_id")
 	s.passed("undo")
 
 	p.Edit("  ssh_keys ", "memory_mib = 256\nvolumes = [{ volume = ciao_volume.more.id }]\nssh_keys ")

@@ -33,7 +33,7 @@ type call struct {
 
 // run calls f for the resource with the given values, and reports its error.
 func (p *ciaoProvider) run(ctx context.Context, diagnostics *diag.Diagnostics, verb, noun string, v values, f func(*call) error) {
-	x := &call{reporter: reporter{diagnostics, subjectOf(noun, v), v}, provider: p, ref: as[string](v["id"])}
+	x := &call{reporter: reporter{diagnostics: diagnostics, subject: subjectOf(noun, v), config: v}, provider: p, ref: as[string](v["id"])}
 	if p.client == nil {
 		x.failed(verb, errUnknownCluster)
 		return
@@ -47,6 +47,8 @@ func (p *ciaoProvider) run(ctx context.Context, diagnostics *diag.Diagnostics, v
 	x.ctx, x.Client = ctx, p.client.ForTenant(cmp.Or(as[string](v["tenant_id"]), as[string](v["tenant"]), p.client.ActsFor()))
 	if noun == "tenant" {
 		x.Client = x.ForTenant("")
+	} else if v["tenant"].IsKnown() {
+		x.tenant = cmp.Or(as[string](v["tenant"]), p.client.ActsFor())
 	}
 	x.failed(verb, f(x))
 }

@@ -48,7 +48,7 @@ func (x *call) warnErased() {
 // tellUndo says how to recover the data that a request has deleted.
 func (x *call) tellUndo(undo api.Undo) {
 	data := undo.Type + " " + undo.Name
-	r := reporter{diagnostics: x.diagnostics, subject: data}
+	r := reporter{diagnostics: x.diagnostics, subject: data, tenant: x.ActsFor()}
 	switch {
 	case undo.Name == "*":
 	case undo.How == api.UndoPurged:
@@ -56,7 +56,7 @@ func (x *call) tellUndo(undo api.Undo) {
 	case undo.How == api.UndoUnsupported, undo.How == api.UndoUnlikely:
 		r.warn("probably cannot be undeleted", "Its node is short of disk space, or runs a release that does not keep deleted data.")
 	default:
-		r.warn("of tenant "+x.ActsFor()+" can be undeleted", "To undo its deletion, run this with the configuration that had it:\n\n  %s\n\n"+
+		r.warn("can be undeleted", "To undo its deletion, run this with the configuration that had it:\n\n  %s\n\n"+
 			"If it was replaced, get its data under another name:\n\n  %s --tenant %s undelete %s --as %.59s-old", undoCommand, x.provider.ciao, x.ActsFor(), data, undo.Name)
 	}
 }

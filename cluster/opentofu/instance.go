@@ -228,9 +228,7 @@ func checkInstance(x *call, old *instance, want instance) error {
 			return err
 		}
 		problems.AddIf(w.Kind == cluster.KindVM && want.DiskMiB < old.DiskMiB, "disk_mib", "a VM's disk cannot shrink; set at least %d", old.DiskMiB)
-		if w.Kind != cluster.KindVM && !old.Stopped && !want.Stopped && len(request.Volumes)+len(without(old.Volumes, want.Volumes)) > 0 {
-			x.warn("will restart", "Only a VM can change its volumes while it runs.")
-		}
+		x.announceUpdate(*old, want, w.Kind)
 	}
 	_, err = x.try(api.PlanRequest{Instances: []api.CreateInstances{request}})
 	if old != nil && !errors.Is(err, cluster.ErrInvalid) {

@@ -55,7 +55,7 @@ func adjustInstance(x *call, old, want instance, isNew bool) error {
 	detach, attach := without(had, wanted), without(wanted, had)
 	step(true, func() (api.Instance, error) { return i, x.checkDetach(detach) })
 	for _, v := range attach { // before it stops
-		step(true, func() (api.Instance, error) { return i, errorOf(x.Volume(x.ctx, v.Volume)) })
+		step(true, func() (api.Instance, error) { return i, x.checkAttach(i, v.Volume) })
 	}
 	stop := err == nil && i.Desired != cluster.WantStopped && (want.Stopped || i.Kind != cluster.KindVM && len(detach)+len(attach) > 0)
 	step(stop, func() (api.Instance, error) { return x.StopInstance(x.ctx, x.ref) })
@@ -94,6 +94,17 @@ func (x *call) byID(mounts []api.InstanceVolume) []api.InstanceVolume {
 	return mounts
 }
 
+// checkAttach finds a missing or unreachable volume. The API checks an attachment only when the
+// instance has stopped.
+func (x *call) checkAttach(i api.Instance, ref string) error {
+	v, err := x.Volume(x.ctx, ref)
+	if err == nil && v.Storage != cluster.StorageCeph && v.Node != "" && i.Node != "" && v.Node != i.Node {
+		return problem("volumes", "%s is on another node; have an operator run `ciao --admin --tenant %s move --volume %s --to %s`, or replace the instance with `tofu taint`",
+			v.Name, i.Tenant, cmp.Or(v.Name, v.ID), i.Node)
+	}
+	return err
+}
+
 // checkDetach refuses volumes that have other mounts, because the API would detach those too.
 func (x *call) checkDetach(mounts []api.InstanceVolume) error {
 	for _, mount := range mounts {
@@ -130,4 +141,20 @@ func (x *call) changeVolumes(detach, attach []api.InstanceVolume) error {
 		}
 	}
 	return nil
+}
+
+// announceUpdate warns of the effects of an update that are easy to miss in its plan.
+func (x *call) announceUpdate(old, want instance, kind cluster.Kind) {
+	if old.WorkloadID == "" {
+		x.warn("keeps the workload that it was deleted with", "This update only records workload_id. If you have edited that workload since, only a replacement applies it.")
+	}
+	had, wanted := x.byID(old.Volumes), x.byID(want.Volumes)
+	if kind != cluster.KindVM && !old.Stopped && !want.Stopped && len(without(had, wanted))+len(without(wanted, had)) > 0 {
+		x.warn("will restart", "Only a VM can change its volumes while it runs.")
+	}
+	for n, mount := range had {
+		if x.certain() && !slices.ContainsFunc(wanted, func(w api.InstanceVolume) bool { return w.Volume == mount.Volume }) {
+			x.warn("loses access to volume "+old.Volumes[n].Volume, "The volume is detached, and keeps its data. To have it attached, list it in volumes.")
+		}
+	}
 }

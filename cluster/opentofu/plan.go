@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -17,13 +18,8 @@ import (
 // calls it again without the state.
 func (r *managed[M]) ModifyPlan(ctx context.Context, request resource.ModifyPlanRequest, response *resource.ModifyPlanResponse) {
 	if request.Plan.Raw.IsNull() {
-		if r.stake != nil && !request.State.Raw.IsNull() {
-			r.provider.run(ctx, &response.Diagnostics, "plan", r.noun, valuesOf(request.State.Raw), func(x *call) error {
-				if data, _ := r.stake(x, x.ref); data == erasedData { // the deletion reports any error
-					x.warnErased()
-				}
-				return nil
-			})
+		if !request.State.Raw.IsNull() {
+			r.provider.run(ctx, &response.Diagnostics, "plan", r.noun, valuesOf(request.State.Raw), r.planDeletion)
 		}
 		return
 	}
@@ -47,7 +43,7 @@ func (r *managed[M]) ModifyPlan(ctx context.Context, request resource.ModifyPlan
 			mark, _ := request.Private.GetKey(ctx, unfinishedKey)
 			x.unfinished = mark != nil
 			response.RequiresReplace, err = r.planUpdate(x, state, plan)
-			return err
+			return cmp.Or(err, r.provider.blocks.plan(x.ref, len(response.RequiresReplace) > 0))
 		})
 	}
 	response.Plan.Raw = r.object(plan)
@@ -55,6 +51,15 @@ func (r *managed[M]) ModifyPlan(ctx context.Context, request resource.ModifyPlan
 
 func (r *managed[M]) unknown(a attribute) tftypes.Value {
 	return tftypes.NewValue(r.typ.AttributeTypes[a.name], tftypes.UnknownValue)
+}
+
+func (r *managed[M]) planDeletion(x *call) error {
+	if r.stake != nil {
+		if data, _ := r.stake(x, x.ref); data == erasedData { // the deletion reports any error
+			x.warnErased()
+		}
+	}
+	return r.provider.blocks.plan(x.ref, true)
 }
 
 func (r *managed[M]) planCreation(x *call, plan values) error {
@@ -69,7 +74,7 @@ func (r *managed[M]) planCreation(x *call, plan values) error {
 		return nil
 	}
 	// A provider is not told about -replace, a taint or a renamed block. All leave the name taken.
-	err := r.protectData(x, name, "name", "is taken by one with data, which a replacement would delete; to keep it, use `tofu untaint`, a moved block or "+x.importCommand())
+	err := r.protectData(x, name, "name", "is taken by one with data, which a replacement would delete; to keep it, use `tofu untaint` or a moved block, or if no state has it, "+x.importCommand())
 	if err != nil {
 		return err
 	}
@@ -115,7 +120,7 @@ func (r *managed[M]) planUpdate(x *call, state, plan values) (replace path.Paths
 // keepSpelling empties a plan that only spells the state differently, as after an import. During
 // apply, which refreshes nothing, OpenTofu plans each change again and expects the same spelling.
 func (r *managed[M]) keepSpelling(x *call, state, plan values) {
-	_, keep := r.provider.refreshed.Load(x.ref)
+	keep := r.provider.blocks.note(x.ref, fate{}).reads > 0
 	was, now := r.encode(r.decode(state)), r.encode(r.decode(plan))
 	for _, a := range r.attributes {
 		forbidden := state[a.name].IsNull() && !plan[a.name].IsNull() || !plan[a.name].IsFullyKnown() // by OpenTofu

@@ -41,12 +41,12 @@ const (
 
 // ciaoProvider lives for one phase of a run: OpenTofu starts another process to apply a plan.
 type ciaoProvider struct {
-	client    *client.Client // nil while the settings are unknown
-	timeout   time.Duration
-	undelete  bool     // new resources get the deleted data of their names
-	ciao      string   // the command, with the flags that select the same login
-	adopted   sync.Map // ids of the destroyed tenants that it has brought back
-	refreshed sync.Map // ids of the resources that it has read
+	client   *client.Client // nil while the settings are unknown
+	timeout  time.Duration
+	undelete bool     // new resources get the deleted data of their names
+	ciao     string   // the command, with the flags that select the same login
+	adopted  sync.Map // ids of the destroyed tenants that it has brought back
+	blocks   blocks
 }
 
 var errUnknownCluster = errors.New("the provider's settings are not known yet, so it cannot read the cluster; first apply what they depend on, with -target")
@@ -68,7 +68,7 @@ func (*ciaoProvider) Schema(_ context.Context, _ provider.SchemaRequest, respons
 
 func (p *ciaoProvider) Configure(_ context.Context, request provider.ConfigureRequest, response *provider.ConfigureResponse) {
 	if request.Config.Raw.IsFullyKnown() {
-		r := reporter{&response.Diagnostics, "the provider", valuesOf(request.Config.Raw)}
+		r := reporter{diagnostics: &response.Diagnostics, subject: "the provider", config: valuesOf(request.Config.Raw)}
 		r.failed("configure", p.connect(r.config))
 	}
 }

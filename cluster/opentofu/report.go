@@ -20,6 +20,7 @@ import (
 type reporter struct {
 	diagnostics *diag.Diagnostics
 	subject     string // such as "volume data"
+	tenant      string // as configured, if it is
 	config      values
 }
 
@@ -46,9 +47,12 @@ var advice = strings.NewReplacer(
 	", or --port", "",
 )
 
-// warn adds a warning. Its summary has the subject, because OpenTofu shows only the first of the
-// warnings that share a summary.
+// warn adds a warning. Its summary has the subject and its tenant, because OpenTofu shows only the
+// first of the warnings that share a summary.
 func (r reporter) warn(summary, format string, args ...any) {
+	if r.tenant != "" {
+		summary += " (tenant " + r.tenant + ")"
+	}
 	r.diagnostics.AddWarning(r.subject+" "+summary, advice.Replace(fmt.Sprintf(format, args...)))
 }
 

@@ -74,7 +74,7 @@ func (r *managed[M]) Schema(_ context.Context, _ resource.SchemaRequest, respons
 
 func (r *managed[M]) ValidateConfig(_ context.Context, request resource.ValidateConfigRequest, response *resource.ValidateConfigResponse) {
 	config := valuesOf(request.Config.Raw)
-	reporter{&response.Diagnostics, subjectOf(r.noun, config), config}.failed("plan", errorOf(r.parse(config)))
+	reporter{diagnostics: &response.Diagnostics, subject: subjectOf(r.noun, config), config: config}.failed("plan", errorOf(r.parse(config)))
 }
 
 // differences returns the stored inputs that mean something else in b than in a, or may do so.
@@ -132,7 +132,7 @@ func (r *managed[M]) Read(ctx context.Context, request resource.ReadRequest, res
 		if response.State.Raw = r.object(state); gone || as[string](state["state"]) == string(api.ServiceDeleting) {
 			response.State.RemoveResource(ctx)
 		}
-		r.provider.refreshed.Store(x.ref, true)
+		r.provider.blocks.note(x.ref, fate{reads: 1})
 		return err
 	})
 }
@@ -198,7 +198,7 @@ func (r *managed[M]) Create(ctx context.Context, request resource.CreateRequest,
 		if x.ref != "" {
 			response.State.Raw, unread = r.result(x, plan)
 		} else if taken, ok := errors.AsType[*cluster.RefError](err); ok && taken.Kind == r.noun && errors.Is(err, cluster.ErrExists) {
-			return problem("name", "is taken; choose another, do without create_before_destroy, or, if no configuration has that %s, adopt it with %s", r.noun, x.importCommand())
+			return problem("name", "is taken; add a moved block if you have renamed this one, choose another name, do without create_before_destroy, or, if no configuration has that %s, adopt it with %s", r.noun, x.importCommand())
 		}
 		return cmp.Or(err, unread)
 	})
@@ -247,7 +247,8 @@ func (r *managed[M]) Delete(ctx context.Context, request resource.DeleteRequest,
 		x.Client = x.OnUndo(x.tellUndo)
 		_, err := x.gone(r.remove(x, r.decode(x.config)), r.noun)
 		if errors.Is(err, cluster.ErrConflict) {
-			return fmt.Errorf("%w\n\nOpenTofu deletes before it updates. If this plan also ends that use, apply that change first, with -target", err)
+			return fmt.Errorf("if you have only renamed or tainted its block, keep it with a moved block or `tofu untaint`. Otherwise:\n\n%w\n\n"+
+				"OpenTofu deletes before it updates. If this plan also ends that use, apply that change first, with -target", err)
 		}
 		return err
 	})

@@ -71,7 +71,8 @@ func checkSecret(x *call, old *secret, want secret) error {
 	}
 	plan, err := want.try(x)
 	if old != nil && !slices.Contains(plan.Secrets, api.PutUnchanged) {
-		x.warn("gets a new value", "The services that use it restart their instances. If one also needs another change of this plan to work with the new value, set `no_wait = true`.")
+		x.warn("gets a new value", "The services that use it restart their instances. Other instances keep the old value until you stop and start them. "+
+			"If a service also needs another change of this plan to work with the new value, set `no_wait = true`.")
 	}
 	return err
 }

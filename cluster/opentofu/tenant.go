@@ -49,7 +49,7 @@ var tenants = kind[tenant]{
 			case destroyed:
 				return problem("name", "this tenant exists, and has only deleted data; if you have destroyed it, undo that with `%s`, or adopt it with %s", undoCommand, x.importCommand())
 			default:
-				return problem("name", "is taken; keep that tenant with `tofu untaint`, a moved block or %s, or allow its replacement with `discard_data = true`", x.importCommand())
+				return problem("name", "is taken; keep that tenant with `tofu untaint` or a moved block, or if no state has it, %s, or allow its replacement with `discard_data = true`", x.importCommand())
 			}
 		}
 		return errorOf(x.try(api.PlanRequest{NewTenant: &api.PlannedTenant{CreateTenant: want.CreateTenant, Limits: convert[map[string]string](want.Quotas)}}))

@@ -122,3 +122,40 @@ func TestRetryAwaitsInstance(t *testing.T) {
 	p.Write("short.tf", "")
 	p.Apply("1 changed")
 }
+
+// OpenTofu would show only one of the warnings if they had the same summary.
+func TestWarnsEachTenantOfADetachment(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	const each, mount = `for_each = toset(["blue", "green"]); tenant = each.key; `, `volumes = [{ volume = ciao_volume.v[each.key].name, target = "/v" }]`
+	p, _ := start(t, block("volume", "v", each+"size_mib = 8")+block("workload", "w", each+`kind = "container"; image = "busybox"`)+
+		block("instance", "i", each+"workload_id = ciao_workload.w[each.key].id; "+mount))
+	p.Apply()
+	p.Edit(mount, "")
+	p.Run(0, "tofu plan", "loses access to volume v (tenant blue)", "loses access to volume v (tenant green)")
+}
+
+func TestRenamedBlockInUse(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	p, _ := start(t, block("security_group", "old", "no_inbound = true")+
+		block("service", "web", "workload = {"+small+", security_groups = [ciao_security_group.old.name] }"))
+	p.Apply()
+	p.Edit(`group" "old"`, `group" "new"`, "group.old", "group.new")
+	p.Run(1, "tofu apply", "keep it with a moved block")
+	p.Write("moved.tf", "moved {\nfrom = ciao_security_group.old\nto = ciao_security_group.new\n}\n")
+	p.Apply("0 added, 0 changed, 0 destroyed")
+}
+
+func TestRenamedBlockIsImportedAgain(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	p, _ := start(t, block("volume", "old", "size_mib = 8"))
+	p.Apply()
+	p.Edit(`volume" "old"`, `volume" "new"`)
+	p.Write("imports.tf", "import {\nto = ciao_volume.new\nid = \"old\"\n}\n")
+	p.Run(1, "tofu apply", "under two addresses")
+	p.Run(1, "rm imports.tf; tofu import ciao_volume.new old; tofu apply", "under two addresses")
+	p.Run(0, "tofu state rm ciao_volume.old")
+	p.Settled()
+}
