@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -18,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/logmerge"
 	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 func (s *session) logs() *cli.Command {
@@ -144,10 +146,34 @@ func printLogs(ctx context.Context, c *client.Client, names []string, logs logme
 			}
 		}
 		return mergeLogs(ctx, c, merged, logs, streams)
-	case len(plain) == 1:
+	case logs.Follow:
+		defer warnOfMissing(ctx, c, plain, streams.Err)()
+	}
+	if len(plain) == 1 {
 		return c.Logs(ctx, plain[0].ID, logs.Logs, streams.Out)
 	}
 	return logsOfSeveral(ctx, c, plain, logs.Logs, streams.Out)
+}
+
+// warnOfMissing warns when an instance's node is lost, because its stream then looks like a quiet
+// log. It polls, so that it uses none of the tenant's watches.
+func warnOfMissing(ctx context.Context, c *client.Client, followed []api.Instance, out io.Writer) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for last := slices.Clone(followed); wait.Sleep(ctx, 10*time.Second) == nil; {
+			for n, before := range last {
+				now, err := c.Instance(ctx, before.ID)
+				if err != nil {
+					continue
+				}
+				if last[n] = now; now.State == cluster.Missing && before.State != cluster.Missing {
+					tell(out, "warning: waiting for the log of %s: %s", now.Name, terminal.Printable(now.Reason))
+				}
+			}
+		}
+	})
+	return func() { cancel(); polling.Wait() }
 }
 
 // logsOfSeveral prints one log after the other, or follows all at the same time.

@@ -110,7 +110,8 @@ func (m *merger) update(members []api.Log, start func(*logReader)) {
 
 // followOne reads a log after each change, and once more when changes have ended.
 func (m *merger) followOne(ctx context.Context, r *logReader) error {
-	for more, failures, pause := true, 0, logRetry; ; {
+	var faults outage
+	for more, pause := true, logRetry; ; {
 		l, before := *r.log.Load(), r.lines
 		var err error
 		switch {
@@ -121,17 +122,15 @@ func (m *merger) followOne(ctx context.Context, r *logReader) error {
 			err = m.readNew(ctx, r, l, more && printing(l.State))
 		}
 		unreachable := m.waitsFor(err) && !errors.Is(err, cluster.ErrNotFound)
-		if failures++; !unreachable {
-			failures = 0
-		}
+		warns := faults.note(l.State, unreachable, r.lines > before)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !m.waitsFor(err), !more && failures > lastRetries:
+		case err != nil && !m.waitsFor(err), !more && faults.failures > lastRetries:
 			return fmt.Errorf("the log of %s is incomplete: %w", m.logs.nameOf(l), err)
 		case !more && !unreachable:
 			return nil
-		case failures == lastRetries && more:
+		case warns && more:
 			m.warn("waiting for the log of %s: %v", m.logs.nameOf(l), err)
 		}
 		// Only a log that will be kept can be polled slowly without losing its last lines.
@@ -154,6 +153,27 @@ func (m *merger) followOne(ctx context.Context, r *logReader) error {
 			return nil
 		}
 	}
+}
+
+// outage counts the reads of a log that have failed in a row.
+type outage struct {
+	failures        int
+	missing, warned bool
+}
+
+// note takes the result of a read that began in a state, and reports whether to warn now. A stream
+// that has worked also ends with an error, which then begins a new outage.
+func (o *outage) note(state cluster.State, failed, gotLines bool) (warn bool) {
+	if !failed || gotLines || o.missing && state != cluster.Missing {
+		*o = outage{}
+	}
+	if !failed {
+		return false
+	}
+	o.failures, o.missing = o.failures+1, state == cluster.Missing
+	warn = !o.warned && (o.missing || o.failures >= lastRetries)
+	o.warned = o.warned || warn
+	return warn
 }
 
 // forget gives up a log that the controller no longer lists.

@@ -138,3 +138,23 @@ func TestHangingNodeLeavesReadersForOthers(t *testing.T) {
 func TestStreamEndsWhenItsNodeIsMissing(t *testing.T) {
 	followTwice(t, 1, []api.Log{logOn("one", "hangs", cluster.Active)}, []api.Log{logOn("one", "hangs", cluster.Missing)})
 }
+
+func TestEachOutageWarnsOnce(t *testing.T) {
+	// A read succeeds (.), fails (x), fails after some lines (l), or fails on a missing node (m).
+	for reads, want := range map[string]int{"xxxx.xxxx": 0, "llllll": 0, "xxxxxxmmm": 1, "xmmxm": 2, "xxxxxxlxxxx": 2} {
+		var o outage
+		warnings := 0
+		for _, read := range reads {
+			state := cluster.Active
+			if read == 'm' {
+				state = cluster.Missing
+			}
+			if o.note(state, read != '.', read == 'l') {
+				warnings++
+			}
+		}
+		if warnings != want {
+			t.Errorf("%s: %d warnings, want %d", reads, warnings, want)
+		}
+	}
+}
