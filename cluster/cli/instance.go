@@ -187,7 +187,7 @@ func (s *session) deleteInstance() *cli.Command {
 	allFlag := &cli.BoolFlag{Name: "all", Destination: &all, Usage: "delete all instances of the tenant that match the filters"}
 	return &cli.Command{
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances and their ephemeral volumes",
-		Description:  "An instance that can write to another volume is stopped first, within its stop_grace.\nOthers are killed at once, and with --purge all are.",
+		Description:  "An instance that can write to another volume is stopped first, within its stop_grace.\nOthers are killed. So is a purged one, whose volumes then lose unflushed writes.",
 		UsageText:    "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --all --label tier=front\n  ciao delete instance --all --state failed",
 		BashComplete: s.completeAll(instances),
 		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag, s.purgeFlag()}, filters),

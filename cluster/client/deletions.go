@@ -103,8 +103,8 @@ func (c *Client) UndeleteAndWait(ctx context.Context, noun, ref string, request 
 	return result, err
 }
 
-// memberTimeout bounds the wait for a service to create an instance again.
-const memberTimeout = 5 * time.Minute
+// memberTimeout bounds the wait for a service to stop an instance and create it again.
+const memberTimeout = time.Duration(cluster.MaxStopGrace) + 5*time.Minute
 
 // awaitMember waits for the restore that a service begins when it replaces an instance.
 func (c *Client) awaitMember(ctx context.Context, result api.Undeleted) (api.Undeleted, error) {

@@ -95,6 +95,13 @@ func TestDeletionStopsAWriterFirst(t *testing.T) {
 			db.delete(true)
 			db.expect("Stop Delete")
 		},
+		"its volume is deleted too early": func(db *writer) {
+			db.fake.with(func() { db.slow = true })
+			db.delete(false)
+			if _, err := db.c.DeleteVolume(db.ctx, db.tenant.ID, "data", false); err == nil || !strings.Contains(err.Error(), "wait instance db") {
+				db.t.Errorf("got %v", err)
+			}
+		},
 		"the controller restarts, and the stop hangs": func(db *writer) {
 			db.fake.with(func() { db.slow = true })
 			db.delete(false)

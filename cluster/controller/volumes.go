@@ -159,6 +159,9 @@ func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, purge 
 		if others := len(v.Users()) - 1; others > 0 {
 			return fmt.Errorf("%w: instance %s and %d more share it; delete them or detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance), others)
 		}
+		if i, _ := state.PeekInstance(tx, v.Instance); i.State == cluster.Deleting {
+			return fmt.Errorf("%w: its instance is still being deleted; run `ciao wait instance %s --for deleted` first", cluster.ErrConflict, i.Name)
+		}
 		if v.Instance != "" {
 			return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance))
 		}

@@ -65,11 +65,12 @@ func followData(tx store.Tx, v *cluster.Volume, node string) (err error) {
 
 // usedElsewhere refuses to replace an attached volume with data that is on another node. If its
 // instance has data of its own, `compose down` stops the instance without detaching the volume, so
-// the error recommends a move instead.
+// the error recommends a move instead. So it does for a plain instance, which stays on its node and
+// could not get the volume again.
 func usedElsewhere(r store.Reader, v cluster.Volume, node string) error {
 	i, _ := state.PeekInstance(r, v.Instance)
 	remedy := "detach the volume, or delete its service (`ciao compose down` keeps volumes)"
-	if n, err := state.Nodes.Get(r, node); err == nil && i.Service != "" && state.DataAtStake(i) != "" && !v.Shared() {
+	if n, err := state.Nodes.Get(r, node); err == nil && i.Job == "" && (i.Service == "" || state.DataAtStake(i) != "") && !v.Shared() {
 		remedy = fmt.Sprintf("run `ciao stop instance %s`, have an operator run `ciao move --volume %s --to %s`", i.Name, state.VolumeName(v), state.NodeName(n))
 	}
 	if v.Shared() {

@@ -68,6 +68,9 @@ func Undelete(ctx context.Context, transact Transact, site state.Site, request R
 	return result, cluster.Wrap(err, "the present %s has been deleted; to continue, run `ciao undelete %[1]s %s`", u.Noun, u.Ref)
 }
 
+// replacedGrace bounds the stop of a replaced instance, which must be gone before the request ends.
+const replacedGrace = cluster.Duration(10 * time.Second)
+
 type undeletion struct {
 	Request
 	site    state.Site
@@ -234,7 +237,9 @@ func (u *undeletion) instance(result *Result) error {
 			return err
 		}
 		state.WantDeleted(&present, time.Now().UTC())
-		u.cleared = !member
+		if u.cleared = !member; u.cleared {
+			present.Grace = min(present.StopGrace(), replacedGrace)
+		}
 		if err := state.Instances.Put(u.tx, present); err != nil || !member {
 			return err
 		}

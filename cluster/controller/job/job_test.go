@@ -228,7 +228,7 @@ func TestInstanceThatMayHaveRunKeepsItsNewVolume(t *testing.T) {
 	inWorld(t, func(w *world) {
 		i, volume := w.onNode()
 		w.report(i, cluster.Failed, 0)
-		w.pass(longestDeletion - time.Second)
+		w.pass(longestDeletion + time.Duration(i.StopGrace()) - time.Second)
 		if run, _ := w.job().LastRun(); run.State != cluster.RunRunning || volume().Instance != i.ID || w.instances()[0].State != cluster.Deleting {
 			t.Errorf("before the node has answered: %+v, %+v, %+v", run, volume(), w.instances())
 		}

@@ -58,7 +58,7 @@ const (
 	// The pause before a retry doubles from the first to the longest.
 	firstPause   = 2 * time.Second
 	longestPause = 5 * time.Minute
-	// A run that is ending waits this long for an instance that is being deleted.
+	// A run that is ending waits this long for an instance that is being deleted, after its grace.
 	longestDeletion = 30 * time.Second
 	// A job does not repeat scheduled times after the clock is set back. If it would have to wait
 	// for longer than this, the earlier clock is taken to have been wrong.
@@ -197,7 +197,7 @@ func (s situation) running(run cluster.Run) step {
 // depend on a node that may never answer.
 func (s situation) ending(run cluster.Run) step {
 	for _, i := range s.instances {
-		switch until := i.Changed.Add(longestDeletion); {
+		switch until := i.Changed.Add(longestDeletion + time.Duration(i.StopGrace())); {
 		case i.Run != run.Number || i.Released || i.State == cluster.Missing:
 		case i.Desired != cluster.WantDeleted:
 			return step{}

@@ -198,7 +198,8 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 		}
 		before, err := state.Instances.Get(tx, report.Instance)
 		if before.Node == node && report.State != cluster.Gone && r.node(node).engineDown(before.Kind) {
-			return nil, nil // it is the last state that the launcher has seen
+			// It is the last state that the launcher has seen, but shows which command it has.
+			return func() { r.answered(node, report, came) }, nil
 		}
 		if before.Node != node && inTransit(tx, report.Instance, node) {
 			return nil, nil

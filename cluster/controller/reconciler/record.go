@@ -47,6 +47,8 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 	switch {
 	case i.State == cluster.Deleting && gone:
 		return i, removed
+	case i.State == cluster.Deleting && i.Generation != before.Generation:
+		return i, changed // the node ignores commands for the older one
 	case i.State == cluster.Deleting:
 		return i, nothing
 	case i.State == cluster.Pending && gone:

@@ -65,6 +65,7 @@ func TestRecord(t *testing.T) {
 		{"exited and tidied away", cluster.Exited, active, true, "n1", payload.InstanceReport{Generation: 2, State: cluster.Gone}, nothing, cluster.Exited},
 		{"not there before its start arrived", cluster.Scheduled, active, false, "n1", payload.InstanceReport{Generation: 2, State: cluster.Gone}, nothing, cluster.Scheduled},
 		{"deleted", cluster.Deleting, deleted, true, "n1", payload.InstanceReport{Generation: 2, State: cluster.Gone}, removed, cluster.Deleting},
+		{"deleted before a lost generation is reported", cluster.Deleting, deleted, true, "n1", payload.InstanceReport{Generation: 5, State: cluster.Active}, changed, cluster.Deleting},
 		{"late word while it is deleted", cluster.Deleting, deleted, true, "n1", payload.InstanceReport{Generation: 2, State: cluster.Active}, nothing, cluster.Deleting},
 		{"started again by its engine", cluster.Active, active, true, "n1", payload.InstanceReport{Generation: 2, State: cluster.Starting}, changed, cluster.Starting},
 		{"no state", cluster.Active, active, true, "n1", payload.InstanceReport{Generation: 2, State: "dancing"}, nothing, cluster.Active},

@@ -297,7 +297,7 @@ func checkNotReserved(r store.Reader, batch cluster.Batch) error {
 func remedy(r store.Reader, tenant, name string) string {
 	for instance := range Instances.By(r, ByName, tenant+"/"+name) {
 		if instance.State == cluster.Deleting {
-			return fmt.Sprintf("that instance is still being deleted; `ciao show instance %s` shows why", name)
+			return fmt.Sprintf("that instance is still being deleted; run `ciao wait instance %s --for deleted` first", name)
 		}
 	}
 	return "choose another"
