@@ -50,6 +50,7 @@ explain_failure() {
   echo "$1 failed; the last warnings of the daemons:"
   for log in "$WORK"/*/lib/ciao/daemons/log/*.log; do
     grep -Hv 'level=INFO\|msg="etcd: ' "$log" | tail -n 5 || true
+    grep -H 'slow fdatasync' "$log" || true # a stalled disk looks like a lost quorum
   done
 }
 set -E
