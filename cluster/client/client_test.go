@@ -241,16 +241,12 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
+// Each case has its own server, because a request that times out may arrive late or never.
 func TestServerThatDoesNotAnswerInTime(t *testing.T) {
-	asked := make(chan struct{})
-	c := strange(t, func(_ http.ResponseWriter, r *http.Request) {
-		asked <- struct{}{}
-		<-r.Context().Done()
-	})
 	t.Run("deadline", func(t *testing.T) {
+		c := strange(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
-		go func() { <-asked }()
 		_, err := c.Workloads(ctx)
 		wants(t, err, cluster.ErrTimeout, "did not answer in time")
 	})
@@ -258,10 +254,10 @@ func TestServerThatDoesNotAnswerInTime(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		defer cancel(nil)
 		left := errors.New("the caller left")
-		go func() {
-			<-asked
+		c := strange(t, func(_ http.ResponseWriter, r *http.Request) {
 			cancel(left)
-		}()
+			<-r.Context().Done()
+		})
 		_, err := c.Workloads(ctx)
 		wants(t, err, left)
 	})
