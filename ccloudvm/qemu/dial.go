@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"time"
 
 	"github.com/digitalocean/go-qemu/qmp"
@@ -22,6 +23,9 @@ func Dial(ctx context.Context, path string) (*Monitor, error) {
 	defer cancel()
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", path)
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+		err = fmt.Errorf("%w: %w", ErrUnresponsive, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to QEMU: %w", err)
 	}

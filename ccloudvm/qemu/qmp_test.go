@@ -108,6 +108,11 @@ func TestFrozenQEMUHoldsUpNobody(t *testing.T) {
 	if _, err := qemu.Dial(short(), mute); !errors.Is(err, qemu.ErrUnresponsive) {
 		t.Errorf("Dial = %v, want ErrUnresponsive", err)
 	}
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if _, err := qemu.Dial(expired, mute); !errors.Is(err, qemu.ErrUnresponsive) {
+		t.Errorf("Dial after the deadline = %v, want ErrUnresponsive", err)
+	}
 }
 
 func TestDyingQEMUEndsEverything(t *testing.T) {
