@@ -119,3 +119,72 @@ func TestDeletionStopsAWriterFirst(t *testing.T) {
 		})
 	}
 }
+
+func TestNodeFailsWhileADeletedWriterStops(t *testing.T) {
+	for name, story := range map[string]func(db *writer, node string){
+		"it returns": func(db *writer, node string) {
+			db.fake.disconnect(node)
+			time.Sleep(time.Hour)
+			if len(db.instances()) != 1 {
+				db.t.Error("the instance is reported as deleted while it may still write")
+			}
+			db.fake.reconnect(node)
+		},
+		"it is declared lost": func(db *writer, node string) {
+			db.fake.disconnect(node)
+			db.untilNode(node, cluster.NodeMissing)
+			db.evacuate(node, true)
+		},
+		"it is evacuated": func(db *writer, node string) {
+			db.evacuate(node, false)
+			time.Sleep(time.Second)
+			db.expect("Stop")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				db := newWriter(w, cluster.VolumePlace{Target: "/data"})
+				db.fake.addNode(2)
+				db.fake.with(func() { db.slow = true })
+				db.delete(false)
+				db.expect("Stop")
+				story(db, db.instance.Node)
+				db.until("the instance is gone", func() bool { return len(db.instances()) == 0 })
+				if v := db.onlyVolume(); len(v.Mounts()) > 0 {
+					db.t.Errorf("the volume is still attached: %+v", v)
+				}
+			})
+		})
+	}
+}
+
+func TestNodeWithADeadEngineIsNotPolledContinuously(t *testing.T) {
+	inWorld(t, func(w *world) {
+		db := newWriter(w, cluster.VolumePlace{Target: "/data"})
+		nodes := faultWorld{world: w}
+		nodes.report(db.fake.addNode(2)) // a fault of most nodes causes no failover
+		nodes.report(db.fake.addNode(3))
+		nodes.report(db.instance.Node, deadEngine)
+		db.untilState(cluster.Missing, 1)
+		const limit = 30
+		inventories := 0
+		db.fake.with(func() {
+			db.slow = true
+			db.fake.drop = func(n int, f ssntp.Frame, toController bool) bool {
+				if f.Operand != ssntp.Inventory {
+					return db.intercept(n, f, toController)
+				}
+				inventories++
+				return inventories > limit // or an endless exchange would stop the fake clock
+			}
+		})
+		db.delete(false)
+		time.Sleep(time.Minute)
+		db.expect("Stop")
+		db.fake.with(func() {
+			if inventories > limit {
+				w.t.Errorf("the node sent %d inventories in a minute", inventories)
+			}
+		})
+	})
+}
