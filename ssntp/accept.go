@@ -134,7 +134,8 @@ func (s *Server) admit(ctx context.Context, l *link, hi greeting) (*peer, greeti
 		if old != nil && slices.Contains(old.former, hi.session) {
 			return nil, greeting{}, ErrSuperseded
 		}
-		// The hello of a killed process can be read after its successor's. A live one dials again.
+		// The hello of a killed process can be read after that of the process that replaced it, so
+		// an older connection never supersedes a newer one. A refused client that is alive retries.
 		if old != nil && old.session != hi.session && l.opened.Before(old.opened) {
 			return nil, greeting{}, errStale
 		}

@@ -161,8 +161,9 @@ type outage struct {
 	missing, warned bool
 }
 
-// note takes the result of a read that began in a state, and reports whether to warn now. A stream
-// that has worked also ends with an error, which then begins a new outage.
+// note records the result of a read, and reports whether to warn, which happens once per outage.
+// state is the instance's state when the read began. A read that returns lines and then fails
+// starts a new outage.
 func (o *outage) note(state cluster.State, failed, gotLines bool) (warn bool) {
 	if !failed || gotLines || o.missing && state != cluster.Missing {
 		*o = outage{}

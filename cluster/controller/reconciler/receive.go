@@ -198,7 +198,8 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 		}
 		before, err := state.Instances.Get(tx, report.Instance)
 		if before.Node == node && report.State != cluster.Gone && r.node(node).engineDown(before.Kind) {
-			// It is the last state that the launcher has seen, but shows which command it has.
+			// The reported state may be stale while the engine is down, so it is not stored. The
+			// report still acknowledges the last command.
 			return func() { r.answered(node, report, came) }, nil
 		}
 		if before.Node != node && inTransit(tx, report.Instance, node) {

@@ -10,8 +10,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// A Delete kills. An instance that writes to a volume that outlives it therefore gets a Stop first,
-// so that it can write out what it has buffered. Its state is deleting throughout (ADR 118).
+// The Delete command kills an instance. If the instance writes to a volume that outlives it, the
+// controller sends Stop first, so that buffered data is flushed. The instance stays in the deleting
+// state during both commands (ADR 118).
 
 // stopsFirst reports whether an instance is being deleted, and must be stopped before that.
 func stopsFirst(view store.Reader, i cluster.Instance) bool {
@@ -37,13 +38,14 @@ func (d decider) stopOrDelete() decision {
 	return d.tell(withdraw, "delete it")
 }
 
-// shuttingDown reports whether an instance that stops first has yet to get its Delete. Until then,
-// even Gone does not end the deletion, because the node may have restored data that waits for it.
+// shuttingDown reports whether an instance must be stopped before its deletion, and Delete has not
+// been sent yet. Delete is needed even if the node reports the instance as gone, because the node
+// may still hold data that was restored for it.
 func (r *Reconciler) shuttingDown(view store.Reader, i cluster.Instance) bool {
 	return stopsFirst(view, i) && r.memory(i.ID).last.action != withdraw
 }
 
-// shutdownReport handles a report about such an instance.
+// shutdownReport records the progress of the stop from a node's report.
 func (r *Reconciler) shutdownReport(node string, report payload.InstanceReport, grace cluster.Duration, came time.Time) {
 	switch s := &r.memory(report.Instance).shutdown; {
 	case state.Ended(report.State), report.State == cluster.Deleting, report.State == cluster.Gone:
