@@ -8,11 +8,15 @@ import (
 	"log"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/etcdhttp"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
+
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 const (
@@ -32,7 +36,9 @@ func (m *member) listen() error {
 		return fmt.Errorf("listen for the other members; free the port, or change controller.store.listen: %w", err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/", etcdhttp.NewPeerHandler(m.raft().Logger(), m.raft()))
+	peers := etcdhttp.NewPeerHandler(m.raft().Logger(), m.raft())
+	mux.Handle("/", peers)
+	mux.Handle(rafthttp.RaftStreamPrefix+"/{kind}/{member}", m.interruptOnRemoval(peers))
 	mux.HandleFunc("GET "+conditionPath, func(w http.ResponseWriter, _ *http.Request) {
 		json.NewEncoder(w).Encode(m.condition())
 		io.WriteString(w, padding)
@@ -46,6 +52,29 @@ func (m *member) listen() error {
 		}
 	}()
 	return nil
+}
+
+// interruptOnRemoval makes writes to a Raft stream fail once its receiver has been removed. etcd
+// waits for those writes while it applies the removal. If the receiver is dead and the socket
+// buffer is full, the whole store would otherwise stall until the write times out after 5 s.
+func (m *member) interruptOnRemoval(streams http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		receiver, _ := types.IDFromString(r.PathValue("member")) // etcd rejects an invalid ID
+		var watcher sync.WaitGroup
+		defer watcher.Wait()
+		// The request's context ends with the read timeout, but the stream continues.
+		serving, cancel := context.WithCancel(m.ctx)
+		defer cancel()
+		watcher.Go(func() {
+			for wait.Sleep(serving, m.election/electionTicks) == nil {
+				if m.raft().IsIDRemoved(uint64(receiver)) {
+					// This is repeated, because each write sets a new deadline.
+					_ = http.NewResponseController(w).SetWriteDeadline(time.Now())
+				}
+			}
+		})
+		streams.ServeHTTP(w, r)
+	}
 }
 
 // ask reads a JSON answer from another member's listener.
