@@ -1,11 +1,14 @@
 package instance
 
 import (
+	"context"
 	"errors"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,6 +16,8 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/pidfd"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestDerive(t *testing.T) {
@@ -37,6 +42,8 @@ func TestDerive(t *testing.T) {
 		{"internal error", facts{record: done, alive: true, supervised: true, status: qemu.InternalError}, ccloudvm.StateFailed, "internal error"},
 		{"off, not yet gone", facts{record: done, alive: true, status: qemu.Off}, ccloudvm.StateStopped, "shut down"},
 		{"stopped", facts{record: done, run: Run{Started: time.Unix(1, 0), Ended: time.Unix(2, 0), How: "the guest shut down"}}, ccloudvm.StateStopped, "the guest shut down"},
+		{"exit not recorded yet", facts{record: done, run: started, supervised: true}, ccloudvm.StateStopped, ""},
+		{"silent with saved memory", facts{record: done, alive: true, suspended: true, statusErr: errors.New("x")}, ccloudvm.StateUnresponsive, "discards the saved memory"},
 		{"both killed", facts{record: done, run: started}, ccloudvm.StateFailed, "killed"},
 		{"did not start", facts{record: done, run: Run{Failure: "no such CPU"}}, ccloudvm.StateStopped, "no such CPU"},
 		{"never started", facts{record: done}, ccloudvm.StateStopped, ""},
@@ -49,6 +56,38 @@ func TestDerive(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestQEMUExitsDuringAStatusQuery(t *testing.T) {
+	m := newManager(t.TempDir())
+	require.NoError(t, os.MkdirAll(m.Layout.Dir("vm"), 0o700))
+	require.NoError(t, writeJSON(m.Layout.file("vm", suspendedFile), suspension{}))
+	process := exec.CommandContext(t.Context(), "sleep", "infinity")
+	require.NoError(t, process.Start())
+	stat, err := pidfd.Lookup(process.Process.Pid)
+	require.NoError(t, err)
+	require.NoError(t, writeJSON(m.Layout.file("vm", "qemu.pid"), qemu.Process{PID: stat.PID, Started: stat.Start, Boot: stat.Boot}))
+	defer m.removeSockets("vm")
+
+	// The query first reads the context's deadline, after the process has been found alive.
+	ctx := deadlineHook{t.Context(), sync.OnceFunc(func() {
+		process.Process.Kill()
+		process.Wait()
+	})}
+	if i := m.describe(ctx, &Record{Name: "vm", Complete: true}, false); i.State != ccloudvm.StateSuspended {
+		t.Errorf("the instance is %s: %s", i.State, i.Reason)
+	}
+}
+
+// deadlineHook is a context that calls a function whenever its deadline is read.
+type deadlineHook struct {
+	context.Context
+	hook func()
+}
+
+func (c deadlineHook) Deadline() (time.Time, bool) {
+	c.hook()
+	return c.Context.Deadline()
 }
 
 func TestChooseName(t *testing.T) {

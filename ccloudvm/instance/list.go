@@ -79,15 +79,19 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 	}
 	f := facts{record: r, beingMade: held(m.Layout.Dir(r.Name) + lockSuffix), supervised: held(m.Layout.file(r.Name, supervisorLockFile))}
 	f.run, _ = m.Layout.run(r.Name)
-	_, f.suspended = m.Layout.suspension(r.Name)
 	var process qemu.Process
 	if process, f.alive = m.process(r.Name); f.alive && process.Stopped() {
 		f.statusErr, f.stoppedPID = qemu.ErrUnresponsive, process.PID // without a wait, which would delay the whole list
 	} else if vouched {
 		f.status = qemu.Running
 	} else if f.alive {
-		f.status, f.statusErr = m.askStatus(ctx, r.Name, statusSocket)
+		asking, cancel := context.WithTimeout(ctx, answerLimit)
+		defer cancel()
+		if f.status, f.statusErr = m.askStatus(asking, r.Name, statusSocket); f.statusErr != nil {
+			f.alive = process.Wait(asking) != nil // QEMU closes its sockets before it exits
+		}
 	}
+	_, f.suspended = m.Layout.suspension(r.Name)
 	if f.alive && f.stoppedPID == 0 {
 		pid := m.supervisorPID(r.Name)
 		if stat, err := pidfd.Lookup(pid); err == nil && stat.State == 'T' {
@@ -142,6 +146,8 @@ func derive(f facts) (ccloudvm.State, string) {
 		return ccloudvm.StateFailed, "its creation was interrupted: " + waysOut(f.record)
 	case f.stoppedPID != 0 && f.statusErr != nil:
 		return ccloudvm.StateUnresponsive, fmt.Sprintf("a signal has stopped one of its processes: `kill -CONT %d` continues it, and `ccloudvm quit` cuts the power", f.stoppedPID)
+	case f.alive && f.statusErr != nil && f.suspended:
+		return ccloudvm.StateUnresponsive, "QEMU is not responding during a suspend or resume: wait, because `ccloudvm quit` discards the saved memory"
 	case f.alive && f.statusErr != nil:
 		return ccloudvm.StateUnresponsive, "QEMU is not responding: `ccloudvm quit` ends it"
 	case f.alive && f.status == qemu.Off:
@@ -167,7 +173,7 @@ func derive(f facts) (ccloudvm.State, string) {
 		return ccloudvm.StateStopped, f.run.How
 	case f.run.Failure != "":
 		return ccloudvm.StateStopped, f.run.Failure
-	case !f.run.Started.IsZero():
+	case !f.run.Started.IsZero() && !f.supervised: // a live supervisor is about to record the exit
 		return ccloudvm.StateFailed, "QEMU and its supervisor were killed, or the host went down: start it again"
 	}
 	return ccloudvm.StateStopped, ""

@@ -131,7 +131,12 @@ func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process
 	p, err := s.boot(ctx, saved.Accelerator, &saved)
 	if err == nil {
 		if err = s.restore(ctx); err != nil {
-			p.Kill()
+			// Wait for the exit, or the next command would find the instance running.
+			exiting, cancel := context.WithTimeout(ctx, quitLimit)
+			defer cancel()
+			if p.Kill() == nil {
+				_ = p.Wait(exiting)
+			}
 		}
 	}
 	if err != nil {
