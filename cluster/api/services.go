@@ -30,6 +30,7 @@ type Service struct {
 	Ports       []PublishedPort        `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
 	Revision    uint64                 `json:"revision" doc:"number of the revision that its instances should run"`
 	Previous    uint64                 `json:"previous_revision,omitempty" doc:"number of the revision that a rollback returns to"`
+	Reversible  bool                   `json:"reversible,omitempty" doc:"a rollback undoes its unfinished update and nothing else; absent during a restart, which a rollback skips"`
 	Rollout     cluster.RolloutState   `json:"rollout" doc:"state of its last update: updating, paused, rolling-back, rolled-back, complete or failed"`
 	Update      cluster.UpdatePolicy   `json:"update" doc:"with its defaults"`
 	OnLost      cluster.LostPolicy     `json:"on_lost,omitempty" doc:"replace or wait: what it does about instances on a missing node; absent if the workload and its data decide"`

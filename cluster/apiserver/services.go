@@ -155,6 +155,7 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		Ports:       portsOf(cases.ServicePorts(row)),
 		Revision:    row.Current.Number,
 		Previous:    service.RollbackTarget(row),
+		Reversible:  service.Reversible(row),
 		Rollout:     row.Rollout.State,
 		Update:      row.Policy(),
 		OnLost:      row.Spec.OnLost,

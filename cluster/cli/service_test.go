@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 )
@@ -92,4 +93,30 @@ func TestRevisionsAndFailedUpdates(t *testing.T) {
 	fails("`ciao explain service web` shows the end of its log", apply("image: v4, command: [exit, '3'], on_exit: stay, health: {port: 80, path: /fail}"))
 	expect("The log of web-1 ended with:\n  ", "explain", "service", "web")
 	expect("6 abandoned v4", history...)
+}
+
+// A rollback skips restarts, so after a failed one it would downgrade the service.
+func TestRollbackIsAdvisedOnlyIfItUndoesTheUpdate(t *testing.T) {
+	parallel(t)
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	apply := func(image, policy string) []string {
+		return []string{"apply", "--wait", "-f", file(t, "workloads: [{name: web, kind: container, stop_grace: 0s, health: {port: 80}, image: "+image+"}]\n"+
+			"services: [{name: web, workload: web, update: {stable: 0s, "+policy+"}}]")}
+	}
+	pauses := func(advised bool, args ...string) {
+		t.Helper()
+		if s := ciao(t, args...); s.code != 4 || !strings.Contains(s.err, "--resume") || strings.Contains(s.err, "ciao rollback") != advised {
+			t.Errorf("%s: exit code %d: %s", args[0], s.code, s.err)
+		}
+		if advice := works(t, "show", "service", "web", "-f", "{{.attention.next.advice}}"); strings.Contains(advice, "roll it back") != advised {
+			t.Errorf("after %s, the advice is %q", args[0], advice)
+		}
+	}
+	works(t, apply("v1", "deadline: 1m")...)
+	works(t, apply("v2", "deadline: 1m")...)
+	works(t, apply("v2", "deadline: 1s")...)
+	a.SetProbe("web-1", cluster.HealthFailing)
+	pauses(false, "restart", "service", "web", "--wait")
+	pauses(true, apply("v3", "deadline: 1s, on_failure: pause")...)
 }

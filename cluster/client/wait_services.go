@@ -193,7 +193,7 @@ func (g ServiceGoal) reached(s api.Service, exists bool) (bool, error) {
 	case g.Revision == 0 && stuck && s.Leaving > 0:
 		return false, nil
 	case s.State == api.ServicePaused:
-		return false, failed(cluster.ErrConflict, "the update of service %s is paused: %s; use `ciao update service %[1]s --resume` or `ciao rollback service %[1]s`", s.Name, serviceReason(s))
+		return false, failed(cluster.ErrConflict, "the update of service %s is paused: %s; use `ciao update service %[1]s --resume`%[3]s", s.Name, serviceReason(s), rollbackHint(s))
 	case s.State == api.ServiceFailed:
 		return false, failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, serviceReason(s), logsHint(s))
 	case s.State == api.ServiceDegraded && s.Failure != nil && s.Failure.Cause == api.CauseExit:
@@ -244,6 +244,13 @@ func (w *serviceWait) result() (services []api.Service, err error) {
 }
 
 const maxServiceFailures = 5
+
+func rollbackHint(s api.Service) string {
+	if !s.Reversible {
+		return ""
+	}
+	return " or `ciao rollback service " + s.Name + "`"
+}
 
 func serviceReason(s api.Service) string {
 	return cmp.Or(s.Reason, "no reason is known; see `ciao list events`")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/explain"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -24,8 +25,8 @@ func (c *Controller) ExplainInstance(ctx context.Context, who explain.Caller, re
 	}
 	r := c.store.Latest()
 	found := c.scheduler.Instance(ctx, who, r, instance)
-	if service, err := state.Services.Get(r, instance.Service); err == nil {
-		found.Update = explain.UpdateOf(service, instance)
+	if s, err := state.Services.Get(r, instance.Service); err == nil {
+		found.Update = explain.UpdateOf(s, instance, service.Reversible(s))
 	}
 	return found, nil
 }

@@ -22,6 +22,8 @@ type Members struct {
 	Revision uint64
 	// FailedPull is the latest request for the image of a successor whose last attempt has failed.
 	FailedPull cluster.ImagePull
+	// Reversible is true if a rollback undoes their unfinished update and nothing else.
+	Reversible bool
 }
 
 // Blocker is the failed dependency that a service waits for. It is zero if there is none.
@@ -101,7 +103,7 @@ func rollout(s cluster.Service) string {
 // run.
 func afterFailure(s cluster.Service, m Members) cluster.NextStep {
 	remedy := "correct the service"
-	if s.Previous != nil && !s.Rollout.Back {
+	if m.Reversible {
 		remedy += " or roll it back"
 	}
 	next := step("See the cause, then "+remedy, "explain", "service", s.Name)

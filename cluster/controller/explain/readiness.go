@@ -14,8 +14,9 @@ type Update struct {
 	RollbackTo uint64    // the revision that follows a missed deadline; zero: the update stops
 }
 
-// UpdateOf returns the update that waits for an instance of the service, or nil.
-func UpdateOf(s cluster.Service, i cluster.Instance) *Update {
+// UpdateOf returns the update that waits for an instance of the service, or nil. Only a reversible
+// update is rolled back.
+func UpdateOf(s cluster.Service, i cluster.Instance, reversible bool) *Update {
 	if i.Ready() || i.Desired != cluster.WantActive || i.Revision != s.Current.Number || i.Member.Trial.IsZero() {
 		return nil
 	}
@@ -24,7 +25,7 @@ func UpdateOf(s cluster.Service, i cluster.Instance) *Update {
 	case cluster.RolloutPaused, cluster.RolloutFailed:
 		return u
 	case cluster.RolloutUpdating:
-		if policy.OnFailure == cluster.RollBackOnFailure && s.Previous != nil {
+		if policy.OnFailure == cluster.RollBackOnFailure && reversible {
 			u.RollbackTo = s.Previous.Number
 		}
 	case cluster.RolloutRollingBack:

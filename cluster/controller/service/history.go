@@ -127,6 +127,12 @@ func choices(revisions []*cluster.Revision) string {
 	return "apply a manifest, or use --to with one of its earlier revisions: " + strings.Join(numbers, ", ")
 }
 
+// Reversible reports whether [RollBack] undoes the service's unfinished update and nothing else.
+// During a restart it does not, because it skips to an older workload.
+func Reversible(s cluster.Service) bool {
+	return s.Previous != nil && !s.Current.Good && !s.Rollout.Back && !sameWorkload(s.Previous, &s.Current)
+}
+
 // RollbackTarget is the number of the revision that [RollBack] returns to; 0 if there is none.
 func RollbackTarget(s cluster.Service) uint64 {
 	if s.Previous == nil {

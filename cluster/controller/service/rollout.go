@@ -251,7 +251,7 @@ func (p *planner) abandon(culprit *member, reason string, policy cluster.Failure
 	switch {
 	case policy == cluster.PauseOnFailure:
 	case p.changeOfRollback() == relabel:
-		reason = "a rollback would change nothing, because revision " + fmt.Sprint(s.Previous.Number) + " has the same workload; " + reason
+		reason = "it was not rolled back, because revision " + fmt.Sprint(s.Previous.Number) + " has the same workload; " + reason
 	case len(losses) > 0:
 		reason = fmt.Sprintf("a rollback would %s, so it needs --force; %s", ListSome(losses, " and "), reason)
 	default:

@@ -92,8 +92,11 @@ func (p *planner) update() (stopped bool) {
 			p.move(m)
 		case m.excused(), p.s.cutOff && (early || !m.evacuating), p.undecided(m):
 		case m.needs == replace && p.keeps(m):
-			data := ListSome(p.replacedData(), ", ")
-			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", data))
+			reason := fmt.Sprintf("the update would discard %s; repeat it with --force", ListSome(p.replacedData(), ", "))
+			if s := p.service; s.Previous != nil && !s.Rollout.Back {
+				reason += fmt.Sprint(", or roll it back with --to ", s.Previous.Number)
+			}
+			p.halt(cluster.RolloutPaused, nil, reason)
 			return true
 		case m.needs == replace && m.moving && m.movable: // its successor starts on the move's target
 		case p.exhausted(), m.good() && waits[k]:

@@ -175,7 +175,9 @@ func (s Survey) service(row cluster.Service, g *group) *cluster.Concern {
 			blocker = attention.Blocker{Service: status.Failure.Service, Reason: status.Failure.Reason, Exists: exists}
 		}
 	}
-	if c := attention.Service(row, s.members(g), blocker, s.Now); c != nil {
+	members := s.members(g)
+	members.Reversible = service.Reversible(row)
+	if c := attention.Service(row, members, blocker, s.Now); c != nil {
 		return c
 	}
 	if open, problem := state.LocateIngressPorts(s.Store, row); problem != "" && row.Spec.Count > 0 {
