@@ -82,7 +82,7 @@ func (p *binary) must(args ...string) string {
 	p.t.Helper()
 	code, out := p.call("", args...)
 	if code != 0 {
-		p.t.Fatalf("ccloudvm %s ended with %d", strings.Join(args, " "), code)
+		p.t.Fatalf("ccloudvm %s ended with %d:\n%s", strings.Join(args, " "), code, out)
 	}
 	return out
 }

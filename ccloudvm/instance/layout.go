@@ -71,7 +71,7 @@ type Layout struct {
 }
 
 // DefaultLayout is the layout of the XDG base directories. After `sudo -E`, root uses its own,
-// because the user could not read what root writes. A place that was chosen for instances stays.
+// because the user could not read what root writes. An explicit XDG_DATA_HOME is still honoured.
 func DefaultLayout(getenv func(string) string, home string) Layout {
 	dir := func(variable, standard string) string {
 		if v := getenv(variable); filepath.IsAbs(v) {

@@ -17,7 +17,7 @@ func Owner(path string) int {
 }
 
 // OwnDir returns dir, unless this process is root's and dir is in another user's directory, as
-// after `sudo -E`. Then it returns the path standard in root's home.
+// after `sudo -E`. In that case it returns standard, joined to root's home directory.
 func OwnDir(dir, standard string) string {
 	for up := dir; os.Geteuid() == 0 && up != filepath.Dir(up); up = filepath.Dir(up) {
 		if Owner(up) > 0 {
