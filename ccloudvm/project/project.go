@@ -8,6 +8,7 @@ package project
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -117,10 +118,25 @@ func (p *Project) Names() (names []string, err error) {
 	if r := p.created(); r != nil {
 		names = append(names, r.Name)
 	}
-	if len(names) == 0 {
-		return nil, refuse(ccloudvm.ErrNotFound, "the project in %s has no VM: create it with `ccloudvm up`, or name another instance", p.Dir)
+	if len(names) > 0 {
+		return names, nil
 	}
-	return names, nil
+	if err := p.unreadable(); err != nil {
+		return nil, refuse(ccloudvm.ErrState, "cannot tell whether the project in %s has a VM: %v", p.Dir, err)
+	}
+	return nil, refuse(ccloudvm.ErrNotFound, "the project in %s has no VM: create it with `ccloudvm up`, or name another instance", p.Dir)
+}
+
+// unreadable returns the error of the first record that exists but cannot be read. Its VM may
+// belong to any project.
+func (p *Project) unreadable() error {
+	names, _ := p.m.Names() // Find has reported any error
+	for _, name := range names {
+		if _, err := p.m.Record(name); errors.Is(err, ccloudvm.ErrState) && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // lockFile exists once up has run in the directory.

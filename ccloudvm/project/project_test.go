@@ -163,6 +163,12 @@ func TestVMBelongsToItsDirectory(t *testing.T) {
 	f.resolves("clone", "", "my-app <nil>")
 }
 
+func TestUnreadableRecordIsNotAMissingVM(t *testing.T) {
+	f := newFixture(t, "project: {}").stopped()
+	f.write("state/instances/my-app/instance.json", "{")
+	f.resolves("my app", "", "cannot read the record of my-app")
+}
+
 func TestOnlyInstanceIsTheDefaultUntilTheFirstUp(t *testing.T) {
 	f := newFixture(t, "wrong: key")
 	draft, err := f.m.Reserve(t.Context(), &instance.Record{Name: "plain"})

@@ -69,6 +69,9 @@ func (p *Project) Up(ctx context.Context, o Options) ([]VM, error) {
 		return nil, err
 	}
 	p.sayUnused(machines, o)
+	if err := p.unreadable(); err != nil && len(p.vms) == 0 {
+		o.Say("warning: this project may already have a VM: %v", err)
+	}
 	var vms []VM
 	var hosts []string
 	for _, m := range machines {
