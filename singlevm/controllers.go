@@ -168,7 +168,7 @@ func (s *Setup) promote(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return s.notUp(context.WithoutCancel(ctx), err)
+		return s.notUp(ctx, err)
 	}
 	return failure
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/internal/hint"
 	"github.com/ciaocloud/ciao/internal/packages"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -25,6 +26,14 @@ func (l layout) command(format string, args ...any) string {
 
 // installCommand returns the command that installs what is missing.
 func installCommand() string { return layout{DefaultDirectory}.command("install") }
+
+// startCommand returns the command that starts a cluster that is down.
+func (l layout) startCommand() string {
+	if supervise.SystemdRuns() {
+		return l.command("setup")
+	}
+	return installCommand() + " && " + l.command("setup") // nothing else starts Docker
+}
 
 // imageAdvice ends the message about an image that could not be built. It is empty unless the
 // install command would provide all that is missing.

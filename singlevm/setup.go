@@ -284,6 +284,9 @@ func (s *Setup) Wait(ctx context.Context) error {
 	if !exists(s.layout.clusterFile()) {
 		return noCluster{s.layout}
 	}
+	if daemons, err := s.Status(ctx); err == nil && allDown(daemons) && !supervise.SystemdRuns() {
+		s.progress.say("Without systemd, the cluster does not start by itself. Unless a setup is under way, run `%s`.", s.layout.startCommand())
+	}
 	if err := s.waitReady(ctx, bootLimit); err != nil {
 		return err
 	}
@@ -295,7 +298,13 @@ func (s *Setup) Wait(ctx context.Context) error {
 
 // notUp is the error of a wait for the cluster. A daemon that keeps ending is the better reason.
 func (s *Setup) notUp(ctx context.Context, why error) error {
-	return fmt.Errorf("%w: the cluster did not come up: %w; `%s`, `%s` and `%s` have details", cluster.ErrTimeout, cmp.Or(supervise.Trouble(ctx, s.supervisor), why),
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return ctx.Err()
+	}
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // ctx may have expired
+	defer cancel()
+	why = cmp.Or(supervise.Trouble(asking, s.supervisor), why)
+	return fmt.Errorf("%w: the cluster did not come up: %w; `%s`, `%s` and `%s` have details", cluster.ErrTimeout, why,
 		s.layout.command("doctor"), s.layout.command("status"), s.layout.command("logs"))
 }
 

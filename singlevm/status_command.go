@@ -25,8 +25,8 @@ func (c *commands) status() *cli.Command {
 			if err := terminal.List(c.streams.Out, c.output, s.noted(run.Context, daemons), statusColumns); err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(daemons, func(d supervise.Status) bool { return d.Running }) {
-				return fmt.Errorf("%w: the cluster is down; `%s` starts it again, with its data", cluster.ErrUnavailable, s.layout.command("setup"))
+			if allDown(daemons) {
+				return fmt.Errorf("%w: the cluster is down; `%s` starts it again, with its data", cluster.ErrUnavailable, s.layout.startCommand())
 			}
 			if i := slices.IndexFunc(daemons, func(d supervise.Status) bool { return !d.Running }); i >= 0 {
 				return fmt.Errorf("%w: %s is down; `%s` may say why", cluster.ErrUnavailable, daemons[i].Name, s.layout.command("logs %s", daemons[i].Name))
@@ -34,6 +34,10 @@ func (c *commands) status() *cli.Command {
 			return nil
 		}),
 	})
+}
+
+func allDown(daemons []supervise.Status) bool {
+	return !slices.ContainsFunc(daemons, func(d supervise.Status) bool { return d.Running })
 }
 
 // daemonStatus is how a daemon is, with what is worth knowing of it though nothing is wrong.
