@@ -21,10 +21,10 @@ const promptTime = time.Second
 // exit code and both outputs. Unlike a login, this works from any machine.
 func (n *Tenant) Type(ctx context.Context, vm api.Instance, script string) Said {
 	mark := randomWord(8)
-	// A booting guest drops input, so this line has no quotes that could be left open. Its echo
-	// does not match the pattern.
+	// A booting guest drops input, so this line has no quotes that could be left open. Only a shell
+	// can produce the answer: an echo cannot, whatever is dropped from it or mixed into it.
 	n.t.Poll(ctx, 2*LaunchTime, vm.Name+" has a shell on its console", func(ctx context.Context) (bool, string) {
-		_, err := n.ask(ctx, vm, promptTime, "echo $?"+mark, `\d`+mark)
+		_, err := n.ask(ctx, vm, promptTime, "echo up"+mark+"|tr a-z A-Z", "UP"+strings.ToUpper(mark))
 		return err == nil, fmt.Sprint(err)
 	})
 	match, err := n.ask(ctx, vm, ProbeTime, fmt.Sprintf(`out=$( (%s) 2>&1 ); echo "%s:$?:$out:%[2]s"`, script, mark), `(?s)`+mark+`:(\d+):(.*?):`+mark)
