@@ -21,8 +21,8 @@ const promptTime = time.Second
 // exit code and both outputs. Unlike a login, this works from any machine.
 func (n *Tenant) Type(ctx context.Context, vm api.Instance, script string) Said {
 	mark := randomWord(8)
-	// A booting guest drops input, so this line has no quotes that could be left open. Only a shell
-	// can produce the answer: an echo cannot, whatever is dropped from it or mixed into it.
+	// Wait for a shell. The probe has no quotes, because a booting guest may drop the closing one.
+	// The reply is in upper case, so the terminal's echo of the probe cannot match it.
 	n.t.Poll(ctx, 2*LaunchTime, vm.Name+" has a shell on its console", func(ctx context.Context) (bool, string) {
 		_, err := n.ask(ctx, vm, promptTime, "echo up"+mark+"|tr a-z A-Z", "UP"+strings.ToUpper(mark))
 		return err == nil, fmt.Sprint(err)

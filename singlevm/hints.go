@@ -27,12 +27,12 @@ func (l layout) command(format string, args ...any) string {
 // installCommand returns the command that installs what is missing.
 func installCommand() string { return layout{DefaultDirectory}.command("install") }
 
-// startCommand returns the command that starts a cluster that is down.
+// startCommand returns the shell command that restarts a stopped cluster.
 func (l layout) startCommand() string {
 	if supervise.SystemdRuns() {
 		return l.command("setup")
 	}
-	return installCommand() + " && " + l.command("setup") // nothing else starts Docker
+	return installCommand() + " && " + l.command("setup") // install also starts Docker
 }
 
 // imageAdvice ends the message about an image that could not be built. It is empty unless the

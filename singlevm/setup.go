@@ -296,7 +296,7 @@ func (s *Setup) Wait(ctx context.Context) error {
 	return s.layout.webNode().member().AwaitWeb(ctx, s.supervisor)
 }
 
-// notUp is the error of a wait for the cluster. A daemon that keeps ending is the better reason.
+// notUp returns the error for a failed wait. If a daemon is down or crash-looping, it names that.
 func (s *Setup) notUp(ctx context.Context, why error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()

@@ -70,8 +70,9 @@ type Layout struct {
 	Cache string // images, downloads, probe results
 }
 
-// DefaultLayout is the layout of the XDG base directories. After `sudo -E`, root uses its own,
-// because the user could not read what root writes. An explicit XDG_DATA_HOME is still honoured.
+// DefaultLayout returns ccloudvm's XDG directories. Under `sudo -E` it returns root's directories,
+// so that no root-owned files end up in the user's home. It keeps the state directory if that is a
+// custom XDG_DATA_HOME, or already contains instances of root.
 func DefaultLayout(getenv func(string) string, home string) Layout {
 	dir := func(variable, standard string) string {
 		if v := getenv(variable); filepath.IsAbs(v) {

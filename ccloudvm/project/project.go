@@ -127,8 +127,8 @@ func (p *Project) Names() (names []string, err error) {
 	return nil, refuse(ccloudvm.ErrNotFound, "the project in %s has no VM: create it with `ccloudvm up`, or name another instance", p.Dir)
 }
 
-// unreadable returns the error of the first record that exists but cannot be read. Its VM may
-// belong to any project.
+// unreadable returns an error if the record of any VM exists but cannot be read. Only the record
+// names a VM's project, so that VM could belong to this one.
 func (p *Project) unreadable() error {
 	names, _ := p.m.Names() // Find has reported any error
 	for _, name := range names {

@@ -16,8 +16,8 @@ func Owner(path string) int {
 	return int(stat.Uid)
 }
 
-// OwnDir returns dir, unless this process is root's and dir is in another user's directory, as
-// after `sudo -E`. In that case it returns standard, joined to root's home directory.
+// OwnDir keeps root from writing into another user's directory, for example after `sudo -E`. If
+// root would do so in dir, it returns the path ~root/<standard> instead. Otherwise it returns dir.
 func OwnDir(dir, standard string) string {
 	for up := dir; os.Geteuid() == 0 && up != filepath.Dir(up); up = filepath.Dir(up) {
 		if Owner(up) > 0 {
