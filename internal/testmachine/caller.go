@@ -37,14 +37,14 @@ func rightsOf(caller *syscall.Credential) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Credential: caller, AmbientCaps: []uintptr{unix.CAP_SETUID, unix.CAP_SETGID}}
 }
 
-// makeImage builds the image tiny, unless root's cache has it.
-func makeImage() error {
+// makeImage builds the image tiny, unless root's cache has it. An empty architecture is the host's.
+func makeImage(architecture string) error {
 	store, err := image.Open("")
 	if err != nil {
 		return err
 	}
 	var once sync.Once
-	_, err = store.Tiny(context.Background(), func(image.Progress) {
+	_, err = store.TinyFor(context.Background(), architecture, func(image.Progress) {
 		once.Do(func() {
 			fmt.Fprintln(os.Stderr, "testmachine: making the image for virtual machines, which takes minutes the first time")
 		})

@@ -17,12 +17,22 @@ const firstProcess = "testmachine-init"
 // callerOption has the command run by whose home the environment names.
 const callerOption = "--caller"
 
+// imageOption only builds the image tiny for an architecture, which a test machine cannot do
+// because it has no network access.
+const imageOption = "--image"
+
 func main() {
 	if os.Args[0] == firstProcess {
 		fail(begin(os.Args[1], os.Args[2:]))
 	}
+	if len(os.Args) == 3 && os.Args[1] == imageOption {
+		if err := makeImage(os.Args[2]); err != nil {
+			fail(err)
+		}
+		return
+	}
 	if command := commandOf(os.Args[1:]); len(command) == 0 || strings.HasPrefix(command[0], "-") {
-		fail(errors.New("usage: testmachine [" + callerOption + "] COMMAND [ARGUMENT…]"))
+		fail(errors.New("usage: testmachine [" + callerOption + "] COMMAND [ARGUMENT…], or testmachine " + imageOption + " ARCHITECTURE"))
 	}
 	if os.Geteuid() != 0 {
 		fail(errors.New("namespaces and an engine of its own need root: run it with sudo"))
@@ -52,7 +62,7 @@ func fail(err error) {
 
 // run makes the machine, has it run the command, and removes it.
 func run(command []string) (code int, err error) {
-	if err := makeImage(); err != nil {
+	if err := makeImage(""); err != nil {
 		fmt.Fprintf(os.Stderr, "testmachine: there will be no image for virtual machines: %v\n", err)
 	}
 	place, err := newPlace()
