@@ -41,18 +41,18 @@ type getter struct {
 }
 
 // learn notes the shape of an operation.
-func learn[I, O any](s *Server, op huma.Operation, do func(context.Context, *I) (*O, error)) {
-	_, s.shapes.streams[op.OperationID] = any(new(O)).(*huma.StreamResponse)
+func (s *Server) learn(op huma.Operation, input, output reflect.Type, do handler) {
+	s.shapes.streams[op.OperationID] = output == reflect.TypeFor[huma.StreamResponse]()
 	parameter := parameterOf(&op)
 	if op.Method != http.MethodGet || op.Path != api.Version+"/"+collectionOf(&op)+"/{"+parameter+"}" {
 		return
 	}
-	fields := reflect.VisibleFields(reflect.TypeFor[I]())
+	fields := reflect.VisibleFields(input)
 	field := fields[slices.IndexFunc(fields, func(f reflect.StructField) bool { return f.Tag.Get("path") == parameter })]
 	s.shapes.getters[collectionOf(&op)] = getter{&op, func(ctx context.Context, ref string) reflect.Value {
-		input := new(I)
-		reflect.ValueOf(input).Elem().FieldByIndex(field.Index).SetString(ref)
-		answer, err := do(ctx, input)
+		in := reflect.New(input)
+		in.Elem().FieldByIndex(field.Index).SetString(ref)
+		answer, err := do(ctx, in.Interface())
 		if err != nil {
 			return reflect.Value{}
 		}

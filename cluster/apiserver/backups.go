@@ -32,8 +32,7 @@ type startBackup struct {
 
 func (s *Server) registerBackups(to audiences) {
 	const tag = "repositories"
-	backups := controller.Of(s.config.Controller, state.Backups)
-	serveReads(s, to, controller.Of(s.config.Controller, state.Repositories), s.repositoryOf)
+	serveReads(s, to, state.Repositories, s.repositoryOf)
 	handleThing(s, to.tenants, operation("create-repository", http.MethodPost, "/repositories", "Initialize a repository, or attach an existing one read-only", tag),
 		s.createRepository, s.repositoryOf)
 	handleThing(s, to.tenants, operation("update-repository", http.MethodPatch, "/repositories/{ref}", "Change a repository, or take it over", tag),
@@ -44,11 +43,11 @@ func (s *Server) registerBackups(to audiences) {
 	handleThing(s, to.tenants, action("verify-repository", "/repositories/{ref}/verify", "Read and check all data of a repository", tag),
 		changing(s.config.Controller.VerifyRepository), s.repositoryOf)
 
-	serveReads(s, to, backups, s.backupOf)
+	serveReads(s, to, state.Backups, s.backupOf)
 	handleEmpty(s, to.tenants, operation("delete-backup", http.MethodDelete, "/backups/{ref}", "Delete a backup, or cancel an unfinished one", "backups"),
 		s.deleteBackup)
 
-	serveReads(s, to, controller.Of(s.config.Controller, state.DeletedBackups), s.backupOf)
+	serveReads(s, to, state.DeletedBackups, s.backupOf)
 	handleThing(s, to.tenants, action("undelete-backup", "/deleted-backups/{ref}/undelete", "Bring back a deleted or expired backup", "deleted-backups"),
 		changing(s.config.Controller.UndeleteBackup), s.backupOf)
 	handleEmpty(s, to.tenants, operation("delete-deleted-backup", http.MethodDelete, "/deleted-backups/{ref}", "Erase a deleted backup now", "deleted-backups"),

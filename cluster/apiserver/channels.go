@@ -22,14 +22,10 @@ type updateChannel struct {
 
 func (s *Server) registerChannels(to audiences) {
 	const tag = "channels"
-	serveNoun(s, to, s.channels(), channelOf)
+	serveNoun(s, to, state.Channels, channelOf)
 	handle(s, to.tenants, operation("create-channel", http.MethodPost, "/channels", "Add a channel for notifications", tag), s.createChannel)
 	handleTagged(s, to.tenants, operation("update-channel", http.MethodPatch, "/channels/{ref}", "Change a channel", tag), s.updateChannel)
 	handle(s, to.tenants, action("test-channel", "/channels/{ref}/test", "Send a test message, and report the receiver's answer", tag), s.testChannel)
-}
-
-func (s *Server) channels() controller.Resources[cluster.Channel] {
-	return controller.Of(s.config.Controller, state.Channels)
 }
 
 func (s *Server) createChannel(ctx context.Context, in *creation[api.CreateChannel]) (api.Channel, error) {
@@ -46,7 +42,7 @@ func (s *Server) updateChannel(ctx context.Context, in *updateChannel) (api.Chan
 	settings := channelSettings(ctx, in.Body.ChannelSettings)
 	settings.NewSigningKey = in.Body.NewSigningKey
 	var key string
-	updated, err := s.channels().Change(ctx, scopeOf(ctx), in.Ref, in.match(), func(tx store.Tx, c *cluster.Channel) (err error) {
+	updated, err := controller.ChangeRow(ctx, s.config.Controller, state.Channels, scopeOf(ctx), in.Ref, in.match(), func(tx store.Tx, c *cluster.Channel) (err error) {
 		key, err = s.config.Channels.Update(tx, c, settings)
 		return err
 	})
@@ -56,7 +52,7 @@ func (s *Server) updateChannel(ctx context.Context, in *updateChannel) (api.Chan
 }
 
 func (s *Server) testChannel(ctx context.Context, in *ofTenant) (api.ChannelTest, error) {
-	c, err := s.channels().Get(ctx, scopeOf(ctx), in.Ref)
+	c, err := controller.FindRow(ctx, s.config.Controller, state.Channels, scopeOf(ctx), in.Ref)
 	if err != nil {
 		return api.ChannelTest{}, err
 	}

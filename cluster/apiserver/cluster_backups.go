@@ -34,7 +34,7 @@ func (s *Server) createClusterRepository(ctx context.Context, request api.Create
 // clusterRepository returns the cluster repository that a request names, if any. Only operators can
 // see those.
 func (s *Server) clusterRepository(ctx context.Context, ref string) (cluster.Repository, bool) {
-	r, err := controller.Of(s.config.Controller, state.Repositories).Get(ctx, scopeOf(ctx), ref)
+	r, err := controller.FindRow(ctx, s.config.Controller, state.Repositories, scopeOf(ctx), ref)
 	return r, err == nil && r.Tenant == controller.Operator && s.config.ClusterBackups != nil
 }
 

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/members"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 func (s *Server) registerControllers(to audiences) {
@@ -35,7 +35,7 @@ func (s *Server) registerControllers(to audiences) {
 func (s *Server) listControllers(ctx context.Context, in *struct{ Page }) (api.List[api.Controller], error) {
 	found, err := s.config.Members.List(ctx)
 	key := func(c api.Controller) string { return cmp.Or(c.ID, c.Address) } // those of an external etcd have no ids
-	slices.SortFunc(found, func(a, b api.Controller) int { return strings.Compare(key(a), key(b)) })
+	sorting.Sort(found, func(a, b api.Controller) int { return strings.Compare(key(a), key(b)) })
 	found, next := controller.Paged(found, controller.Page(in.Page), key)
 	return api.List[api.Controller]{Items: list(found), Next: next}, err
 }

@@ -27,14 +27,14 @@ type listFiles struct {
 type openFiles func(ctx context.Context, ref, path string) (backup.Files, error)
 
 func (s *Server) registerCopyFiles(to audiences) {
-	s.registerFilesOf(to, "snapshot", filesOf(controller.Of(s.config.Controller, state.Snapshots), s.config.Backups.SnapshotFiles))
-	s.registerFilesOf(to, "backup", filesOf(controller.Of(s.config.Controller, state.Backups), s.config.Backups.BackupFiles))
+	s.registerFilesOf(to, "snapshot", filesOf(s, state.Snapshots, s.config.Backups.SnapshotFiles))
+	s.registerFilesOf(to, "backup", filesOf(s, state.Backups, s.config.Backups.BackupFiles))
 }
 
-func filesOf[T any](copies controller.Resources[T], open func(T, string) (backup.Files, error)) openFiles {
+func filesOf[T any](s *Server, copies *state.Owned[T], open func(T, string) (backup.Files, error)) openFiles {
 	return func(ctx context.Context, ref, path string) (backup.Files, error) {
 		callOf(ctx).noteFlag(strconv.Quote(path), path != "")
-		row, err := copies.Get(ctx, scopeOf(ctx), ref)
+		row, err := controller.FindRow(ctx, s.config.Controller, copies, scopeOf(ctx), ref)
 		if err != nil {
 			return backup.Files{}, err
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
@@ -35,8 +34,7 @@ type undelete struct {
 
 func (s *Server) registerDeletions(to audiences) {
 	const tag = "deletions"
-	cases := controller.Of(s.config.Controller, state.Deletions)
-	serveReads(s, to, cases, deletionOf)
+	serveReads(s, to, state.Deletions, deletionOf)
 	handleEmpty(s, to.tenants, operation("delete-deletion", http.MethodDelete, "/deletions/{ref}", "Erase deleted data now", tag),
 		deleting(s.config.Controller.PurgeDeletion))
 	for _, noun := range []string{"volume", "instance"} {

@@ -42,7 +42,7 @@ func (s *Server) listEvents(ctx context.Context, in *listEvents) (api.List[api.E
 		}
 	}
 	if in.Service != "" {
-		row, err := controller.Of(s.config.Controller, state.Services).Get(ctx, scopeOf(ctx), in.Service)
+		row, err := controller.FindRow(ctx, s.config.Controller, state.Services, scopeOf(ctx), in.Service)
 		if err != nil {
 			return api.List[api.Event]{}, err
 		}

@@ -23,10 +23,9 @@ type updateGrant struct {
 
 func (s *Server) registerGrants(to audiences) {
 	const tag, one = "grants", "/grants/{ref}"
-	grants := controller.Of(s.config.Controller, state.Grants)
 	handle(s, to.tenants, operation("list-grants", http.MethodGet, "/grants", "List the directories and devices that the tenant may use", tag),
-		listing(grants.List, s.grantOf))
-	handleThing(s, to.tenants, operation("get-grant", http.MethodGet, one, "Show one grant with its users", tag), finding(grants.Get), s.grantWithUsers)
+		listing(rowsOf(s, state.Grants), s.grantOf))
+	handleThing(s, to.tenants, operation("get-grant", http.MethodGet, one, "Show one grant with its users", tag), findingRow(s, state.Grants), s.grantWithUsers)
 	watchAs(s, api.ChangeGrant, s.grantOf)
 	handle(s, to.oneTenant, operation("create-grant", http.MethodPost, "/grants", "Grant a directory or a device of some nodes to a tenant", tag), s.createGrant)
 	handleThing(s, to.tenants, operation("update-grant", http.MethodPatch, one, "Add nodes to a grant, or remove some", tag), s.updateGrant, s.grantWithUsers)

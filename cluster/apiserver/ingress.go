@@ -23,7 +23,7 @@ func (s *Server) registerIngress(to audiences) {
 	handle(s, to.tenants, operation("list-domains", http.MethodGet, "/domains", "List the tenant's domains", tag), s.listDomains)
 	handleThing(s, to.tenants, operation("get-domain", http.MethodGet, "/domains/{ref}", "Show one domain", tag), s.getDomain, s.domainOf)
 	handleEmpty(s, to.tenants, operation("delete-domain", http.MethodDelete, "/domains/{ref}", "Delete a domain, which ends its routes", tag), s.deleteDomain)
-	watchAs(s, controller.ChangeKind(state.Domains.Kind()), s.domainOf)
+	watchAs(s, controller.ChangeKind(state.Domains.Any.Kind()), s.domainOf)
 }
 
 func (s *Server) ingress() route.Manager {
@@ -95,17 +95,17 @@ func (s *Server) createDomain(ctx context.Context, in *creation[api.CreateDomain
 }
 
 func (s *Server) listDomains(ctx context.Context, in *pageOfTenant) (api.List[api.Domain], error) {
-	found, next, err := controller.Of(s.config.Controller, state.Domains).List(ctx, scopeOf(ctx), controller.Page(in.Page))
+	found, next, err := controller.ListRows(ctx, s.config.Controller, state.Domains, scopeOf(ctx), controller.Page(in.Page))
 	routes := route.Dependents(s.config.Controller.View(), scopeOf(ctx))
 	return api.List[api.Domain]{Items: each(found, func(d cluster.Domain) api.Domain { return domainWith(d, routes) }), Next: next}, err
 }
 
 func (s *Server) getDomain(ctx context.Context, in *ofTenant) (cluster.Domain, error) {
-	return controller.Of(s.config.Controller, state.Domains).Get(ctx, scopeOf(ctx), route.DomainRef(in.Ref))
+	return controller.FindRow(ctx, s.config.Controller, state.Domains, scopeOf(ctx), route.DomainRef(in.Ref))
 }
 
 func (s *Server) deleteDomain(ctx context.Context, in *changeOfTenant) error {
-	return controller.Of(s.config.Controller, state.Domains).Delete(ctx, scopeOf(ctx), route.DomainRef(in.Ref), in.match()...)
+	return controller.DeleteRow(ctx, s.config.Controller, state.Domains, scopeOf(ctx), route.DomainRef(in.Ref), in.match()...)
 }
 
 func (s *Server) domainOf(d cluster.Domain) api.Domain {

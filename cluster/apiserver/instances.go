@@ -128,7 +128,7 @@ func ownerID[T any](ctx context.Context, s *Server, noun *state.Owned[T], ref st
 	if ref == "" {
 		return "", nil
 	}
-	row, err := controller.Of(s.config.Controller, noun).Get(ctx, scopeOf(ctx), ref)
+	row, err := controller.FindRow(ctx, s.config.Controller, noun, scopeOf(ctx), ref)
 	return noun.Meta(row).ID, err
 }
 

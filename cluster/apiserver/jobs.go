@@ -7,7 +7,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/plan"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -25,7 +24,7 @@ type putJob struct {
 func (s *Server) registerJobs(to audiences) {
 	const tag = "jobs"
 	cases := s.config.Controller
-	serveReads(s, to, controller.Of(s.config.Controller, state.Jobs), s.jobOf)
+	serveReads(s, to, state.Jobs, s.jobOf)
 	handle(s, to.tenants, operation("put-job", http.MethodPut, "/jobs/{ref}", "Create a job, or make it match", tag), s.putJob)
 	handleEmpty(s, to.tenants, operation("delete-job", http.MethodDelete, "/jobs/{ref}", "Delete a job with its runs and their logs", tag),
 		deleting(cases.DeleteJob))

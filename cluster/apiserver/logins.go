@@ -6,7 +6,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
@@ -17,7 +16,7 @@ type putLogin struct {
 }
 
 func (s *Server) registerLogins(to audiences) {
-	serveNoun(s, to, controller.Of(s.config.Controller, state.Logins), loginOf)
+	serveNoun(s, to, state.Logins, loginOf)
 	handle(s, to.oneTenant, operation("create-login", http.MethodPut, "/logins/{ref}", "Store or replace the login for a registry", "logins"), s.putLogin)
 }
 

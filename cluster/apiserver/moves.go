@@ -6,7 +6,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/move"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/metrics"
@@ -14,7 +13,7 @@ import (
 
 func (s *Server) registerMoves(to audiences) {
 	const tag = "moves"
-	serveReads(s, to, controller.Of(s.config.Controller, state.Moves), s.moveOf)
+	serveReads(s, to, state.Moves, s.moveOf)
 	handle(s, to.tenants, operation("create-move", http.MethodPost, "/moves", "Move an instance, a volume or a snapshot to another node (operator)", tag), s.createMove)
 	handle(s, to.tenants, action("cancel-move", "/moves/{ref}/cancel", "Cancel a move that is not committed (operator)", tag),
 		func(ctx context.Context, in *ofTenant) (api.Move, error) {

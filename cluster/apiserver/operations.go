@@ -36,17 +36,36 @@ func action(id, path, summary, tag string) huma.Operation {
 	return op
 }
 
+// handler is the function of an operation without its types. The generic functions below only adapt
+// to it, because Go compiles them again for each operation.
+type handler func(ctx context.Context, input any) (answer any, err error)
+
 // register registers an operation whose errors are translated.
 func register[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (*O, error)) {
-	learn(s, operation, do)
-	huma.Register(a, operation, func(ctx context.Context, input *I) (*O, error) {
+	mount[I, O](s, a, &operation, func(ctx context.Context, input any) (any, error) { return do(ctx, input.(*I)) })
+}
+
+// mount registers a handler that takes an *I and returns an *O.
+func mount[I, O any](s *Server, a huma.API, operation *huma.Operation, do handler) {
+	do = s.prepare(operation, reflect.TypeFor[I](), reflect.TypeFor[O](), do)
+	huma.Register(a, *operation, func(ctx context.Context, input *I) (*O, error) {
+		answer, err := do(ctx, input)
+		typed, _ := answer.(*O)
+		return typed, err
+	})
+}
+
+// prepare makes an operation known to the audit log, and translates its errors.
+func (s *Server) prepare(operation *huma.Operation, input, output reflect.Type, do handler) handler {
+	s.learn(*operation, input, output, do)
+	return func(ctx context.Context, input any) (any, error) {
 		s.noteSubject(callOf(ctx), input)
 		answer, err := do(ctx, input)
 		if err != nil {
 			return nil, s.translate(ctx, err)
 		}
 		return answer, nil
-	})
+	}
 }
 
 // body is a response with a body. It is not generic, because the compiler emits a copy of
@@ -56,20 +75,20 @@ type body struct{ Body any }
 // empty is a response without one.
 type empty struct{}
 
-// withBody declares the type of an operation's response body.
-func withBody(a huma.API, operation huma.Operation, of reflect.Type) huma.Operation {
+// withBody declares an operation's failures and the type of its response body.
+func withBody(a huma.API, operation huma.Operation, input any, of reflect.Type) *huma.Operation {
+	operation.Errors = append(operation.Errors, failures(input)...)
 	schema := a.OpenAPI().Components.Schemas.Schema(of, true, operation.OperationID+"Response")
 	operation.Responses = map[string]*huma.Response{
 		strconv.Itoa(operation.DefaultStatus): {Content: map[string]*huma.MediaType{"application/json": {Schema: schema}}},
 	}
-	return operation
+	return &operation
 }
 
 // handle registers an operation whose response has a body.
 func handle[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (O, error)) {
-	operation.Errors = append(operation.Errors, failures[I]()...)
-	register(s, a, withBody(a, operation, reflect.TypeFor[O]()), func(ctx context.Context, input *I) (*body, error) {
-		answer, err := do(ctx, input)
+	mount[I, body](s, a, withBody(a, operation, (*I)(nil), reflect.TypeFor[O]()), func(ctx context.Context, input any) (any, error) {
+		answer, err := do(ctx, input.(*I))
 		return &body{answer}, err
 	})
 }
@@ -77,28 +96,31 @@ func handle[I, O any](s *Server, a huma.API, operation huma.Operation, do func(c
 // handleEmpty registers an operation whose response has no body.
 func handleEmpty[I any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) error) {
 	operation.DefaultStatus = http.StatusNoContent
-	operation.Errors = append(operation.Errors, failures[I]()...)
-	register(s, a, operation, func(ctx context.Context, input *I) (*empty, error) { return nil, do(ctx, input) })
+	operation.Errors = append(operation.Errors, failures((*I)(nil))...)
+	mount[I, empty](s, a, &operation, func(ctx context.Context, input any) (any, error) { return nil, do(ctx, input.(*I)) })
 }
 
 // handleTagged registers an operation that returns a mutable resource with its ETag.
 func handleTagged[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (O, controller.Tag, error)) {
-	operation.Errors = append(operation.Errors, failures[I]()...)
-	register(s, a, withBody(a, operation, reflect.TypeFor[O]()), func(ctx context.Context, input *I) (*tagged, error) {
-		answer, tag, err := do(ctx, input)
-		if restricted(ctx) { // a tag is a hash of the whole record, so it would confirm guessed passwords
-			tag = ""
-		}
-		return &tagged{entityTag(tag), answer}, err
+	mount[I, tagged](s, a, withBody(a, operation, (*I)(nil), reflect.TypeFor[O]()), func(ctx context.Context, input any) (any, error) {
+		answer, tag, err := do(ctx, input.(*I))
+		return withTag(ctx, answer, tag), err
 	})
 }
 
 // handleThing registers an operation that converts a use case's result, and derives its ETag.
 func handleThing[I, T, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (T, error), show func(T) O) {
-	handleTagged(s, a, operation, func(ctx context.Context, input *I) (O, controller.Tag, error) {
-		found, err := do(ctx, input)
-		return show(found), controller.TagOf(found), err
+	mount[I, tagged](s, a, withBody(a, operation, (*I)(nil), reflect.TypeFor[O]()), func(ctx context.Context, input any) (any, error) {
+		found, err := do(ctx, input.(*I))
+		return withTag(ctx, show(found), controller.TagOf(found)), err
 	})
+}
+
+func withTag(ctx context.Context, answer any, tag controller.Tag) *tagged {
+	if restricted(ctx) { // a tag is a hash of the whole record, so it would confirm guessed passwords
+		tag = ""
+	}
+	return &tagged{entityTag(tag), answer}
 }
 
 // ForTenant is the part of an input that selects the tenant.
@@ -176,9 +198,9 @@ func deleting(remove func(ctx context.Context, scope, ref string, match ...contr
 }
 
 // failures are the statuses with which an operation with such an input may be refused.
-func failures[I any]() []int {
+func failures(input any) []int {
 	statuses := []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusUnprocessableEntity}
-	if _, guarded := any(new(I)).(interface{ match() []controller.Tag }); guarded {
+	if _, guarded := input.(interface{ match() []controller.Tag }); guarded {
 		statuses = append(statuses, http.StatusPreconditionFailed)
 	}
 	return statuses

@@ -23,7 +23,7 @@ func (s *Server) registerRequests(to audiences) {
 
 func (s *Server) listRequests(ctx context.Context, in *listRequests) (api.Requests, error) {
 	c := s.config.Controller
-	row, err := controller.Of(c, state.Services).Get(ctx, scopeOf(ctx), in.Ref)
+	row, err := controller.FindRow(ctx, c, state.Services, scopeOf(ctx), in.Ref)
 	if err != nil {
 		return api.Requests{}, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/route"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 type ofRoute struct {
@@ -59,7 +60,7 @@ func (s *Server) listRoutes(ctx context.Context, in *pageOfTenant) (page api.Lis
 	}
 	err = s.readIngress(ctx, func(r store.Reader, o *route.Observer) {
 		all := each(route.Of(r, scopeOf(ctx)), func(one route.Resolved) keyed { return keyed{one.ID(), one} })
-		slices.SortFunc(all, func(a, b keyed) int { return strings.Compare(a.id, b.id) })
+		sorting.Sort(all, func(a, b keyed) int { return strings.Compare(a.id, b.id) })
 		all, page.Next = controller.Paged(all, controller.Page(in.Page), func(one keyed) string { return one.id })
 		page.Items = each(all, func(one keyed) api.Route { return routeOf(o.Status(one.Resolved)) })
 	})
@@ -99,7 +100,7 @@ func (s *Server) keepLogIns(ctx context.Context, scope, ref string, routes []clu
 	if len(routes) == 0 || slices.ContainsFunc(routes, cluster.Route.Authenticates) || callOf(ctx).request.Header.Get(api.KnowsRouteOptionsHeader) != "" {
 		return nil
 	}
-	stored, _ := controller.Of(s.config.Controller, state.Services).Get(ctx, scope, ref) // the change reports a missing one
+	stored, _ := controller.FindRow(ctx, s.config.Controller, state.Services, scope, ref) // the change reports a missing one
 	if slices.ContainsFunc(stored.Spec.Routes, cluster.Route.Authenticates) {
 		return state.Conflictf("this would remove the password or forward_auth from the routes of service %s; upgrade your client, or confirm it with the header `%s: true`",
 			stored.Name, api.KnowsRouteOptionsHeader)

@@ -27,7 +27,7 @@ type updateSecret struct {
 func (s *Server) registerSecrets(to audiences) {
 	const tag = "secrets"
 	handle(s, to.oneTenant, operation("create-secret", http.MethodPost, "/secrets", "Store a value that only instances can read", tag), s.createSecret)
-	serveReads(s, to, controller.Of(s.config.Controller, state.Secrets), secretOf)
+	serveReads(s, to, state.Secrets, secretOf)
 	handle(s, to.tenants, operation("list-secret-uses", http.MethodGet, "/secrets/{ref}/uses", "List what uses a secret", tag), s.listSecretUses)
 	handleThing(s, to.tenants, operation("update-secret", http.MethodPatch, "/secrets/{ref}", "Change a secret's value, and restart the services that use it", tag), s.updateSecret, secretOf)
 	handleEmpty(s, to.tenants, operation("delete-secret", http.MethodDelete, "/secrets/{ref}", "Delete a secret that nothing uses", tag), s.deleteSecret)
@@ -46,7 +46,7 @@ const maxSecretUses = 100
 
 func (s *Server) listSecretUses(ctx context.Context, in *ofSecret) (api.SecretUses, error) {
 	uses := api.SecretUses{Items: []api.SecretUse{}}
-	found, err := controller.Of(s.config.Controller, state.Secrets).Get(ctx, scopeOf(ctx), in.Ref)
+	found, err := controller.FindRow(ctx, s.config.Controller, state.Secrets, scopeOf(ctx), in.Ref)
 	if err != nil {
 		return uses, err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/plan"
 	"github.com/ciaocloud/ciao/cluster/controller/securitygroup"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -42,10 +41,9 @@ type ofConnection struct {
 
 func (s *Server) registerSecurityGroups(to audiences) {
 	const tag, one, member = "security-groups", "/security-groups/{ref}", "/security-groups/{ref}/members/{instance}"
-	groups := controller.Of(s.config.Controller, state.SecurityGroups)
 	handle(s, to.tenants, operation("list-security-groups", http.MethodGet, "/security-groups", "List the tenant's security groups", tag),
-		listing(groups.List, s.securityGroupOf))
-	handleThing(s, to.tenants, operation("get-security-group", http.MethodGet, one, "Show one security group", tag), finding(groups.Get), s.withMemberNames)
+		listing(rowsOf(s, state.SecurityGroups), s.securityGroupOf))
+	handleThing(s, to.tenants, operation("get-security-group", http.MethodGet, one, "Show one security group", tag), findingRow(s, state.SecurityGroups), s.withMemberNames)
 	watchAs(s, api.ChangeSecurityGroup, s.securityGroupOf)
 	handle(s, to.oneTenant, operation("put-security-group", http.MethodPut, one, "Create a security group, or replace its rules", tag), s.putSecurityGroup)
 	handleEmpty(s, to.tenants, operation("delete-security-group", http.MethodDelete, one, "Delete a security group that nothing uses", tag),

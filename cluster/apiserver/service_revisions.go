@@ -42,7 +42,7 @@ func (s *Server) rollBackServiceTo(ctx context.Context, in *rollBackServiceTo) (
 }
 
 func (s *Server) listRevisions(ctx context.Context, in *ofService) (revisions api.List[api.ServiceRevision], err error) {
-	row, err := controller.Of(s.config.Controller, state.Services).Get(ctx, scopeOf(ctx), in.Ref)
+	row, err := controller.FindRow(ctx, s.config.Controller, state.Services, scopeOf(ctx), in.Ref)
 	if err != nil {
 		return revisions, err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/plan"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -38,7 +37,7 @@ type restartService struct {
 
 func (s *Server) registerServices(to audiences) {
 	const tag = "services"
-	serveReads(s, to, controller.Of(s.config.Controller, state.Services), s.serviceOf)
+	serveReads(s, to, state.Services, s.serviceOf)
 	handle(s, to.tenants, operation("put-service", http.MethodPut, "/services/{ref}", "Create a service, or make it match", tag), s.putService)
 	handleEmpty(s, to.tenants, operation("delete-service", http.MethodDelete, "/services/{ref}", "Delete a service and its instances, and keep its volumes", tag),
 		s.deleteService)

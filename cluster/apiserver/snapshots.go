@@ -24,16 +24,15 @@ type rollback struct {
 
 func (s *Server) registerSnapshots(to audiences) {
 	const tag = "snapshots"
-	cases := controller.Of(s.config.Controller, state.Snapshots)
 	handle(s, to.oneTenant, operation("create-snapshot", http.MethodPost, "/snapshots", "Take a snapshot of an instance or a volume", tag), s.createSnapshot)
-	handle(s, to.tenants, operation("list-snapshots", http.MethodGet, "/snapshots", "List the tenant's snapshots", tag), listing(cases.List, s.snapshotOf))
+	handle(s, to.tenants, operation("list-snapshots", http.MethodGet, "/snapshots", "List the tenant's snapshots", tag), listing(rowsOf(s, state.Snapshots), s.snapshotOf))
 	// The operation id get-snapshot is taken by the store's backup.
-	handleThing(s, to.tenants, operation("get-data-snapshot", http.MethodGet, "/snapshots/{ref}", "Show one snapshot", tag), finding(cases.Get), s.snapshotOf)
+	handleThing(s, to.tenants, operation("get-data-snapshot", http.MethodGet, "/snapshots/{ref}", "Show one snapshot", tag), findingRow(s, state.Snapshots), s.snapshotOf)
 	handleEmpty(s, to.tenants, operation("delete-snapshot", http.MethodDelete, "/snapshots/{ref}", "Delete a snapshot, or cancel an unfinished one", tag),
 		deleting(s.config.Controller.DeleteSnapshot))
 	watchAs(s, api.ChangeSnapshot, s.snapshotOf)
 
-	serveReads(s, to, controller.Of(s.config.Controller, state.Restores), s.restoreOf)
+	serveReads(s, to, state.Restores, s.restoreOf)
 	handle(s, to.tenants, action("rollback-instance", "/instances/{ref}/rollback", "Replace an instance's data by that of a snapshot or backup", "instances"),
 		s.rollingBack(s.config.Controller.RollBackInstance))
 	handle(s, to.tenants, action("rollback-volume", "/volumes/{ref}/rollback", "Replace a volume's data by that of a snapshot or backup", "volumes"),
@@ -111,7 +110,7 @@ func (s *Server) restoreOf(r cluster.Restore) api.Restore {
 
 		Attention: attention.Restore(r),
 	}
-	if kept := controller.Of(s.config.Controller, state.Snapshots).Latest(r.After); kept.State != cluster.CopyDeleting && kept.State != cluster.CopyFailed {
+	if kept := controller.LatestRow(s.config.Controller, state.Snapshots, r.After); kept.State != cluster.CopyDeleting && kept.State != cluster.CopyFailed {
 		shown.Kept = kept.Name
 	}
 	return shown
@@ -120,7 +119,7 @@ func (s *Server) restoreOf(r cluster.Restore) api.Restore {
 // whileRestoring returns a volume with the state and reason that users see.
 func (s *Server) whileRestoring(v cluster.Volume) cluster.Volume {
 	if v.Restoring != "" && (v.State == cluster.VolumeAvailable || v.State == cluster.VolumeAttached) {
-		r := controller.Of(s.config.Controller, state.Restores).Latest(v.Restoring)
+		r := controller.LatestRow(s.config.Controller, state.Restores, v.Restoring)
 		v.State, v.Reason = api.VolumeRestoring, state.RestoreReason(r, "volume", state.VolumeName(v))
 	}
 	return v

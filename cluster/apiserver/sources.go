@@ -31,7 +31,7 @@ type ofSourceVersion struct {
 
 func (s *Server) registerSources(to audiences) {
 	const tag = "sources"
-	serveReads(s, to, controller.Of(s.config.Controller, state.Sources), s.sourceOf)
+	serveReads(s, to, state.Sources, s.sourceOf)
 	handle(s, to.tenants, operation("get-source-files", http.MethodGet, "/sources/{ref}/files", "Read the files that a project was deployed from", tag), s.sourceFiles)
 	handle(s, to.tenants, operation("get-source-drift", http.MethodGet, "/sources/{ref}/drift", "List the services that have changed since then", tag), s.sourceDrift)
 	handle(s, to.tenants, operation("list-source-versions", http.MethodGet, "/sources/{ref}/versions", "List a project's current and earlier versions, newest first", tag), s.sourceVersions)
@@ -42,7 +42,7 @@ func (s *Server) registerSources(to audiences) {
 }
 
 func (s *Server) findSource(ctx context.Context, ref string) (cluster.Source, error) {
-	return controller.Of(s.config.Controller, state.Sources).Get(ctx, scopeOf(ctx), ref)
+	return controller.FindRow(ctx, s.config.Controller, state.Sources, scopeOf(ctx), ref)
 }
 
 func (s *Server) sourceFiles(ctx context.Context, in *ofTenant) (api.SourceFiles, error) {

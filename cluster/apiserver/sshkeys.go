@@ -6,14 +6,13 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 func (s *Server) registerSSHKeys(to audiences) {
 	const tag = "ssh-keys"
 	handle(s, to.oneTenant, operation("create-ssh-key", http.MethodPost, "/ssh-keys", "Store an SSH public key for use with virtual machines", tag), s.createSSHKey)
-	serveNoun(s, to, controller.Of(s.config.Controller, state.SSHKeys), sshKeyOf)
+	serveNoun(s, to, state.SSHKeys, sshKeyOf)
 }
 
 func (s *Server) createSSHKey(ctx context.Context, in *creation[api.CreateSSHKey]) (api.SSHKey, error) {

@@ -30,7 +30,7 @@ func (s *Server) registerVolumes(to audiences) {
 	handle(s, to.oneTenant, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
 	handle(s, to.oneTenant, operation("get-volume-defaults", http.MethodGet, "/volume-defaults", "Show the default storage of new volumes, and the quota that is left for them", tag),
 		s.volumeDefaults)
-	serveReads(s, to, controller.Of(cases, state.Volumes), s.volumeOf)
+	serveReads(s, to, state.Volumes, s.volumeOf)
 	handleThing(s, to.tenants, operation("update-volume", http.MethodPatch, "/volumes/{ref}", "Transfer a volume to a project", tag),
 		s.updateVolume, s.volumeOf)
 	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach",

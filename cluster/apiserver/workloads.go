@@ -15,7 +15,7 @@ func (s *Server) registerWorkloads(to audiences) {
 	const tag = "workloads"
 	cases := s.config.Controller
 	handle(s, to.everybody, operation("create-workload", http.MethodPost, "/workloads", "Create a workload, the template for instances", tag), s.createWorkload)
-	serveReads(s, to, controller.Of(cases, state.Workloads), workloadOf)
+	serveReads(s, to, state.Workloads, workloadOf)
 	handleEmpty(s, to.tenants, operation("delete-workload", http.MethodDelete, "/workloads/{ref}", "Delete a workload that no instance uses", tag), deleting(cases.DeleteWorkload))
 }
 

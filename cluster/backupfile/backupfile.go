@@ -16,7 +16,6 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
@@ -87,23 +86,23 @@ func exists(name string) error {
 	return fmt.Errorf("%s: choose a new file name: %w", name, cluster.ErrExists)
 }
 
-// Check reads a backup file and restores it in memory, to verify that this version can use it.
-func Check(ctx context.Context, name string) (backup.Summary, error) {
+// Check reads a backup file and restores it in memory, to verify that it opens with a schema.
+func Check(ctx context.Context, schema store.Schema, name string) (backup.Summary, error) {
 	file, err := os.Open(name)
 	if err != nil {
 		return backup.Summary{}, err
 	}
 	defer file.Close()
-	return CheckReader(ctx, name, file)
+	return CheckReader(ctx, schema, name, file)
 }
 
 // CheckReader is Check for a stream. name appears in errors.
-func CheckReader(ctx context.Context, name string, r io.Reader) (backup.Summary, error) {
+func CheckReader(ctx context.Context, schema store.Schema, name string, r io.Reader) (backup.Summary, error) {
 	b, err := backup.NewReader(r)
 	if err != nil {
 		return backup.Summary{}, fmt.Errorf("%s: %w", name, err)
 	}
-	rows, err := usable(ctx, b.Rows())
+	rows, err := usable(ctx, schema, b.Rows())
 	if err != nil {
 		return backup.Summary{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -111,13 +110,13 @@ func CheckReader(ctx context.Context, name string, r io.Reader) (backup.Summary,
 }
 
 // usable verifies that a controller of this version can work with rows.
-func usable(ctx context.Context, rows iter.Seq2[store.RawRow, error]) (int, error) {
+func usable(ctx context.Context, schema store.Schema, rows iter.Seq2[store.RawRow, error]) (int, error) {
 	memory := memstore.New()
 	count, err := store.Replace(ctx, memory.Backend(), rows, false)
 	if err != nil {
 		return 0, err
 	}
-	db, err := memory.Open(ctx, state.Schema(), slog.New(slog.DiscardHandler))
+	db, err := memory.Open(ctx, schema, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return 0, fmt.Errorf("this program cannot use it: %w: %w", err, cluster.ErrInvalid)
 	}

@@ -80,7 +80,7 @@ func (s *session) checkStore() *cli.Command {
 		UsageText: "  ciao store check /var/backups/ciao-2026-12-24.backup", Flags: []cli.Flag{host.ConfigFlag(&config)},
 		Action: func(run *cli.Context) error {
 			if name := run.Args().First(); name != "" {
-				found, err := backupfile.Check(run.Context, name)
+				found, err := backupfile.Check(run.Context, s.host.StoreSchema(), name)
 				return s.showStore(run, name, found, err)
 			}
 			local, err := s.host.OpenLocalStore(run, config)

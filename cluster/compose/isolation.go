@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Internal networks become security groups. A service is isolated if all its networks are internal.
@@ -173,7 +174,7 @@ func (t *translator) cells() []*cell {
 			join(name, kind, networkNames[network], cell{origin: key{"networks", network}, networks: []string{network}, isolated: isolated})
 		}
 	}
-	cells := slices.SortedFunc(maps.Values(byName), func(a, b *cell) int { return strings.Compare(a.name, b.name) })
+	cells := sorting.Sorted(maps.Values(byName), func(a, b *cell) int { return strings.Compare(a.name, b.name) })
 	if len(cells) > cluster.MaxTenantSecurityGroups { // they are refused, so spare the quadratic work
 		return cells
 	}

@@ -61,7 +61,7 @@ func anyLeaving(r store.Reader, scope string) bool {
 }
 
 func anyRow[T any](r store.Reader, table *state.Owned[T], scope string, matches func(T) bool) bool {
-	for row := range scoped(r, table, scope) {
+	for row := range scoped(r, table.Table, scope) {
 		if matches(row) {
 			return true
 		}

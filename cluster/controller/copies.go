@@ -25,13 +25,13 @@ func (c *Controller) CreateSnapshot(ctx context.Context, tenant string, request 
 
 // DeleteSnapshot deletes a snapshot, or cancels an unfinished one.
 func (c *Controller) DeleteSnapshot(ctx context.Context, scope, ref string, match ...Tag) error {
-	_, err := Of(c, state.Snapshots).Change(ctx, scope, ref, match, snapshot.Delete)
+	_, err := ChangeRow(ctx, c, state.Snapshots, scope, ref, match, snapshot.Delete)
 	return err
 }
 
 // RollBackInstance replaces an instance's data with that of a snapshot or backup.
 func (c *Controller) RollBackInstance(ctx context.Context, scope, ref string, request restore.Request, match ...Tag) (begun cluster.Restore, err error) {
-	_, err = Of(c, state.Instances).Change(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance) (err error) {
+	_, err = ChangeRow(ctx, c, state.Instances, scope, ref, match, func(tx store.Tx, i *cluster.Instance) (err error) {
 		begun, err = restore.RollBack(tx, i.Tenant, subject.InstanceTarget(tx, *i), request)
 		return err
 	})
@@ -40,7 +40,7 @@ func (c *Controller) RollBackInstance(ctx context.Context, scope, ref string, re
 
 // RollBackVolume replaces a volume's data with that of a snapshot or backup.
 func (c *Controller) RollBackVolume(ctx context.Context, scope, ref string, request restore.Request, match ...Tag) (begun cluster.Restore, err error) {
-	_, err = Of(c, state.Volumes).Change(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) (err error) {
+	_, err = ChangeRow(ctx, c, state.Volumes, scope, ref, match, func(tx store.Tx, v *cluster.Volume) (err error) {
 		begun, err = restore.RollBack(tx, v.Tenant, subject.VolumeTarget(*v), request)
 		return err
 	})
@@ -66,7 +66,7 @@ func (c *Controller) Undelete(ctx context.Context, request deletion.Request) (de
 
 // PurgeDeletion erases deleted data now.
 func (c *Controller) PurgeDeletion(ctx context.Context, scope, ref string, match ...Tag) error {
-	_, err := Of(c, state.Deletions).Change(ctx, scope, ref, match, deletion.Purge)
+	_, err := ChangeRow(ctx, c, state.Deletions, scope, ref, match, deletion.Purge)
 	return err
 }
 
@@ -86,17 +86,17 @@ func (c *Controller) StartBackup(ctx context.Context, scope, ref string, instanc
 
 // DeleteBackup deletes a backup, or cancels an unfinished one.
 func (c *Controller) DeleteBackup(ctx context.Context, scope, ref string, how backup.Removal, match ...Tag) (cluster.Backup, error) {
-	return Of(c, state.Backups).Change(ctx, scope, ref, match, func(tx store.Tx, b *cluster.Backup) error { return backup.Delete(tx, b, how) })
+	return ChangeRow(ctx, c, state.Backups, scope, ref, match, func(tx store.Tx, b *cluster.Backup) error { return backup.Delete(tx, b, how) })
 }
 
 // UndeleteBackup returns a deleted backup to the list.
 func (c *Controller) UndeleteBackup(ctx context.Context, scope, ref string, match ...Tag) (cluster.Backup, error) {
-	return Of(c, state.DeletedBackups).Change(ctx, scope, ref, match, backup.Undelete)
+	return ChangeRow(ctx, c, state.DeletedBackups, scope, ref, match, backup.Undelete)
 }
 
 // PurgeBackup erases a deleted backup now.
 func (c *Controller) PurgeBackup(ctx context.Context, scope, ref string, match ...Tag) error {
-	_, err := Of(c, state.DeletedBackups).Change(ctx, scope, ref, match, backup.Purge)
+	_, err := ChangeRow(ctx, c, state.DeletedBackups, scope, ref, match, backup.Purge)
 	return err
 }
 
@@ -107,7 +107,7 @@ func (c *Controller) VerifyRepository(ctx context.Context, scope, ref string, ma
 
 // changeRepository changes a repository that its tenant manages, or the cluster's.
 func (c *Controller) changeRepository(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *cluster.Repository) error) (cluster.Repository, error) {
-	return Of(c, state.Repositories).Change(ctx, scope, ref, match, func(tx store.Tx, r *cluster.Repository) error {
+	return ChangeRow(ctx, c, state.Repositories, scope, ref, match, func(tx store.Tx, r *cluster.Repository) error {
 		if err := backup.CheckOwn(*r); err != nil && r.Tenant != Operator {
 			return err
 		}

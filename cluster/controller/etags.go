@@ -18,8 +18,8 @@ import (
 type Tag string
 
 // TagOf is the tag of a thing as a use case returned it.
-func TagOf[T any](thing T) Tag {
-	var recorded any = thing
+func TagOf(thing any) Tag {
+	recorded := thing
 	switch thing := recorded.(type) {
 	case cluster.Tenant:
 		thing.Quota = cluster.Quota{} // the quota has a tag of its own
@@ -48,13 +48,8 @@ func TagOf[T any](thing T) Tag {
 // ErrChanged is of class cluster.ErrConflict: the thing has changed after its caller looked at it.
 var ErrChanged = fmt.Errorf("%w: it has changed since you read it; read it again and retry", cluster.ErrConflict)
 
-// CheckMatch is checkMatch for the use cases of other packages.
-func CheckMatch[T any](what, ref string, thing T, match []Tag) error {
-	return checkMatch(what, ref, thing, match)
-}
-
-// checkMatch refuses the change of a thing that has none of these tags. Without tags it allows any.
-func checkMatch[T any](what, ref string, thing T, match []Tag) error {
+// CheckMatch refuses the change of a thing that has none of these tags. Without tags it allows any.
+func CheckMatch(what, ref string, thing any, match []Tag) error {
 	if len(match) == 0 || slices.Contains(match, TagOf(thing)) {
 		return nil
 	}

@@ -51,7 +51,7 @@ func (c *Controller) UpdateGrant(ctx context.Context, scope, ref string, update 
 	if err != nil {
 		return g, err
 	}
-	g, err = Of(c, state.Grants).Change(ctx, scope, g.ID, match, func(tx store.Tx, g *cluster.Grant) error {
+	g, err = ChangeRow(ctx, c, state.Grants, scope, g.ID, match, func(tx store.Tx, g *cluster.Grant) error {
 		return cluster.Wrap(grant.Update(tx, g, change), "grant %q", g.Name)
 	})
 	if err != nil {
@@ -112,6 +112,6 @@ func hasNode(nodes []cluster.Node, id string) bool {
 
 // DeleteGrant deletes a grant that nothing uses.
 func (c *Controller) DeleteGrant(ctx context.Context, scope, ref string, match ...Tag) error {
-	_, err := Of(c, state.Grants).Change(ctx, scope, ref, match, grant.Delete)
+	_, err := ChangeRow(ctx, c, state.Grants, scope, ref, match, grant.Delete)
 	return err
 }

@@ -49,7 +49,7 @@ func (c *Controller) RenameImage(ctx context.Context, scope, ref, name, former s
 
 // renameHolder renames the image that holds a name which another one is to get, if there is one.
 func renameHolder(tx store.Tx, next cluster.Image, name, former string) error {
-	holder, err := state.Claims.Get(tx, state.Images.Claim(next.Tenant, name))
+	holder, err := state.Claims.Get(tx, state.Images.Any.Claim(next.Tenant, name))
 	if err != nil {
 		return nil // it is free
 	}

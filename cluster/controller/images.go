@@ -123,7 +123,7 @@ func (c *Controller) newImage(scope string, request ImageRequest) (cluster.Image
 // giveUpRefused removes the image of a name if its content was refused, so that the name can be
 // used for the right file.
 func giveUpRefused(tx store.Tx, owner, name string) (removed bool, err error) {
-	held, err := state.Claims.Get(tx, state.Images.Claim(owner, name))
+	held, err := state.Claims.Get(tx, state.Images.Any.Claim(owner, name))
 	if err != nil {
 		return false, nil // the name is free
 	}

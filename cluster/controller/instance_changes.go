@@ -93,7 +93,7 @@ func (c *Controller) changeInstance(ctx context.Context, scope, ref string, matc
 		if instance, err = state.Instances.Get(tx, instance.ID); err != nil { // protects it
 			return state.NoSuch("instance", ref)
 		}
-		if err := checkMatch("instance", ref, instance, match); err != nil {
+		if err := CheckMatch("instance", ref, instance, match); err != nil {
 			return err
 		}
 		before := instance

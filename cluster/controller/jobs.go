@@ -26,12 +26,12 @@ func (c *Controller) RenewJob(ctx context.Context, scope, ref string, match ...T
 
 // DeleteJob deletes a job with its runs.
 func (c *Controller) DeleteJob(ctx context.Context, scope, ref string, match ...Tag) error {
-	_, err := Of(c, state.Jobs).Change(ctx, scope, ref, match, func(tx store.Tx, j *cluster.Job) error { return job.Delete(tx, *j) })
+	_, err := ChangeRow(ctx, c, state.Jobs, scope, ref, match, func(tx store.Tx, j *cluster.Job) error { return job.Delete(tx, *j) })
 	return err
 }
 
 func (c *Controller) changeJob(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, cluster.Job) (cluster.Job, error)) (cluster.Job, error) {
-	return Of(c, state.Jobs).Change(ctx, scope, ref, match, func(tx store.Tx, j *cluster.Job) (err error) {
+	return ChangeRow(ctx, c, state.Jobs, scope, ref, match, func(tx store.Tx, j *cluster.Job) (err error) {
 		*j, err = change(tx, *j)
 		return err
 	})

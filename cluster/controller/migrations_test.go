@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/netip"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -160,8 +159,8 @@ func TestStoresOfAllSchemasOpen(t *testing.T) {
 					counts[table]++
 				}
 				for _, table := range state.Schema().Tables {
-					if counts[table.Name()] == 0 && number == latestSchema() {
-						t.Errorf("it has no row of table %s: make it anew with -update", table.Name())
+					if counts[table.Untyped().Name()] == 0 && number == latestSchema() {
+						t.Errorf("it has no row of table %s: make it anew with -update", table.Untyped().Name())
 					}
 				}
 				checkStored(t, r, rows)
@@ -254,13 +253,12 @@ func losses(at string, stored, read any) (lost []string) {
 	return lost
 }
 
-// rowAt is the row at a path of the store as its table decodes it; nil if there is no such table.
+// rowAt is the row at a path of the store as its table decodes it; nil if there is none.
 func rowAt(r store.Reader, path string) any {
 	name, key, _ := strings.Cut(path, "/")
 	for _, table := range state.Schema().Tables {
-		if table.Name() == name {
-			get := reflect.ValueOf(table).MethodByName("Get")
-			return get.Call([]reflect.Value{reflect.ValueOf(r), reflect.ValueOf(key)})[0].Interface()
+		if table.Untyped().Name() == name {
+			return table.Untyped().Peek(r, key)
 		}
 	}
 	return nil

@@ -42,7 +42,7 @@ func findNode(r store.Reader, ref string, match ...Tag) (cluster.Node, error) {
 			return node, state.NoSuch("node", ref)
 		}
 	}
-	return node, checkMatch("node", ref, node, match)
+	return node, CheckMatch("node", ref, node, match)
 }
 
 // nodeCalled is the id of the node that a host name means; a whole one goes before a short one.

@@ -8,47 +8,40 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Resources are the use cases that every noun has.
-type Resources[T any] struct {
-	c    *Controller
-	noun *state.Owned[T]
+// The use cases that every noun has are functions, so that only those in use are compiled.
+
+// ListRows returns one page of the rows that a scope may read, in order of ids.
+func ListRows[T any](ctx context.Context, c *Controller, noun *state.Owned[T], scope string, p Page) ([]T, string, error) {
+	return listed(ctx, c, p, noun.KeyOf, func(r store.Reader) []T { return slices.Collect(noun.List(r, scope)) })
 }
 
-// Of returns the use cases of a noun.
-func Of[T any](c *Controller, noun *state.Owned[T]) Resources[T] { return Resources[T]{c, noun} }
-
-// Word is the noun's singular for messages: "SSH key".
-func (s Resources[T]) Word() string { return s.noun.Word() }
-
-// Kind is the noun's singular for programs: "ssh-key".
-func (s Resources[T]) Kind() string { return s.noun.Kind() }
-
-// Plural is the noun's plural for programs: "ssh-keys".
-func (s Resources[T]) Plural() string { return s.noun.Name() }
-
-// List returns one page of what a scope may read, in order of ids.
-func (s Resources[T]) List(ctx context.Context, scope string, p Page) ([]T, string, error) {
-	id := func(row T) string { return s.noun.Meta(row).ID }
-	return listed(ctx, s.c, p, id, func(r store.Reader) []T { return slices.Collect(s.noun.List(r, scope)) })
+// FindRow looks a row up by id or name.
+func FindRow[T any](ctx context.Context, c *Controller, noun *state.Owned[T], scope, ref string) (row T, err error) {
+	err = c.view(ctx, func(r store.Reader) error {
+		row, err = noun.Find(r, scope, ref)
+		return err
+	})
+	return row, err
 }
 
-// Get looks a row up by id or name.
-func (s Resources[T]) Get(ctx context.Context, scope, ref string) (T, error) {
-	return read(ctx, s.c, func(r store.Reader) (T, error) { return s.noun.Find(r, scope, ref) })
+// LatestRow returns the row with an id as this controller knows it, or zero if there is none.
+func LatestRow[T any](c *Controller, noun *state.Owned[T], id string) T {
+	row, _ := noun.Get(c.store.Latest(), id)
+	return row
 }
 
-// Add stores a new row that the caller has validated. The errors are those of [state.Owned.Add].
-func (s Resources[T]) Add(ctx context.Context, row T) error {
-	err := s.c.update(ctx, func(tx store.Tx) error { return s.noun.Add(tx, row) })
-	s.c.noteRefusal(ctx, s.noun.Meta(row).Tenant, err)
+// AddRow stores a new row that the caller has validated. The errors are those of noun.Add.
+func AddRow[T any](ctx context.Context, c *Controller, noun *state.Owned[T], row T) error {
+	err := c.update(ctx, func(tx store.Tx) error { return noun.Add(tx, row) })
+	c.noteRefusal(ctx, noun.Meta(row).Tenant, err)
 	return err
 }
 
-// Change runs a use case of another package on one row, and returns the changed row. The use case
-// must store the row.
-func (s Resources[T]) Change(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *T) error) (row T, err error) {
-	err = s.c.Transact(ctx, scope, func(tx store.Tx) error {
-		if row, err = findOwn(tx, s.noun, scope, ref, match...); err != nil {
+// ChangeRow runs a use case of another package on one row, and returns the changed row. The use
+// case must store the row.
+func ChangeRow[T any](ctx context.Context, c *Controller, noun *state.Owned[T], scope, ref string, match []Tag, change func(store.Tx, *T) error) (row T, err error) {
+	err = c.Transact(ctx, scope, func(tx store.Tx) error {
+		if row, err = findOwn(tx, noun, scope, ref, match...); err != nil {
 			return err
 		}
 		return change(tx, &row)
@@ -56,14 +49,14 @@ func (s Resources[T]) Change(ctx context.Context, scope, ref string, match []Tag
 	return row, err
 }
 
-// Delete deletes a row at once. A noun whose rows can be in use needs a use case of its own.
-func (s Resources[T]) Delete(ctx context.Context, scope, ref string, match ...Tag) error {
-	return s.c.update(ctx, func(tx store.Tx) error {
-		row, err := findOwn(tx, s.noun, scope, ref, match...)
+// DeleteRow deletes a row at once. A noun whose rows can be in use needs a use case of its own.
+func DeleteRow[T any](ctx context.Context, c *Controller, noun *state.Owned[T], scope, ref string, match ...Tag) error {
+	return c.update(ctx, func(tx store.Tx) error {
+		row, err := findOwn(tx, noun, scope, ref, match...)
 		if err != nil {
 			return err
 		}
-		return s.noun.Remove(tx, row)
+		return noun.Remove(tx, row)
 	})
 }
 
@@ -73,5 +66,5 @@ func findOwn[T any](r store.Reader, noun *state.Owned[T], scope, ref string, mat
 	if err != nil {
 		return row, err
 	}
-	return row, checkMatch(noun.Word(), ref, row, match)
+	return row, CheckMatch(noun.Any.Word(), ref, row, match)
 }

@@ -130,7 +130,7 @@ func findPool(r store.Reader, ref string, match ...Tag) (cluster.Pool, error) {
 	if err != nil {
 		return cluster.Pool{}, state.NoSuch("pool", ref)
 	}
-	return pool, checkMatch("pool", ref, pool, match)
+	return pool, CheckMatch("pool", ref, pool, match)
 }
 
 // grown adds ranges to those of a pool.

@@ -49,7 +49,7 @@ func QuotaNames() []string {
 // nothing away, but refuses more.
 func (c *Controller) UpdateQuota(ctx context.Context, ref string, update map[string]cluster.Limit, match ...Tag) (cluster.Quota, cluster.Usage, error) {
 	tenant, err := c.changeTenant(ctx, ref, nil, func(tx store.Tx, tenant *cluster.Tenant) error {
-		if err := checkMatch("quota of tenant", ref, tenant.Quota, match); err != nil {
+		if err := CheckMatch("quota of tenant", ref, tenant.Quota, match); err != nil {
 			return err
 		}
 		return setLimits(tx, tenant, update)

@@ -112,14 +112,8 @@ func Paged[T any](all []T, p Page, id func(T) string) (items []T, next string) {
 	return all, next
 }
 
-// indexed is a table, or the table of a noun.
-type indexed[T any] interface {
-	All(store.Reader) iter.Seq[T]
-	By(r store.Reader, index, value string) iter.Seq[T]
-}
-
 // scoped yields the rows of a table that belong to a scope.
-func scoped[T any](r store.Reader, table indexed[T], scope string) iter.Seq[T] {
+func scoped[T any](r store.Reader, table *store.Table[T], scope string) iter.Seq[T] {
 	if scope == Operator {
 		return table.All(r)
 	}

@@ -21,12 +21,6 @@ func (c *Controller) SourceOf(r cluster.Restore) subject.Copy {
 	return subject.Copy{}
 }
 
-// Latest returns a row of the noun as this controller knows it; zero if there is none.
-func (s Resources[T]) Latest(id string) T {
-	row, _ := s.noun.Get(s.c.store.Latest(), id)
-	return row
-}
-
 // restoreVolume creates a volume from a tenant's snapshot or backup.
 func restoreVolume(tx store.Tx, site state.Site, volume cluster.Volume, request VolumeRequest) (cluster.Volume, error) {
 	from, err := subject.Find(tx, volume.Tenant, request.From)

@@ -11,7 +11,7 @@ import (
 
 // DeleteSecurityGroup deletes a security group that nothing uses.
 func (c *Controller) DeleteSecurityGroup(ctx context.Context, scope, ref string, match ...Tag) error {
-	_, err := Of(c, state.SecurityGroups).Change(ctx, scope, ref, match, func(tx store.Tx, g *cluster.SecurityGroup) error {
+	_, err := ChangeRow(ctx, c, state.SecurityGroups, scope, ref, match, func(tx store.Tx, g *cluster.SecurityGroup) error {
 		return securitygroup.Delete(tx, *g)
 	})
 	return err
@@ -19,18 +19,18 @@ func (c *Controller) DeleteSecurityGroup(ctx context.Context, scope, ref string,
 
 // SetSecurityGroupMember adds an instance to a security group, or removes it if member is false.
 func (c *Controller) SetSecurityGroupMember(ctx context.Context, scope, ref, instance string, member bool) (changed cluster.Instance, err error) {
-	groups, change := Of(c, state.SecurityGroups), securitygroup.Detach
+	change := securitygroup.Detach
 	if member {
 		change = securitygroup.Attach
 	}
-	g, err := groups.Get(ctx, scope, ref)
+	g, err := FindRow(ctx, c, state.SecurityGroups, scope, ref)
 	if err != nil {
 		return changed, err
 	}
 	if err := c.UnfoldInstance(ctx, g.Tenant, instance); err != nil {
 		return changed, err
 	}
-	_, err = groups.Change(ctx, g.Tenant, g.ID, nil, func(tx store.Tx, g *cluster.SecurityGroup) (err error) {
+	_, err = ChangeRow(ctx, c, state.SecurityGroups, g.Tenant, g.ID, nil, func(tx store.Tx, g *cluster.SecurityGroup) (err error) {
 		changed, err = change(tx, *g, instance)
 		return err
 	})

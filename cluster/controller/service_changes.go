@@ -73,7 +73,7 @@ func (c *Controller) SetRoutes(ctx context.Context, scope, ref string, routes []
 }
 
 func (c *Controller) changeService(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *cluster.Service) error) (cluster.Service, error) {
-	return Of(c, state.Services).Change(ctx, scope, ref, match, func(tx store.Tx, s *cluster.Service) error {
+	return ChangeRow(ctx, c, state.Services, scope, ref, match, func(tx store.Tx, s *cluster.Service) error {
 		return cluster.Wrap(change(tx, s), "service %q", s.Name)
 	})
 }

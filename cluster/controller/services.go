@@ -11,7 +11,7 @@ import (
 // serviceSource reports a service as changed when rows of another table change that its status is
 // derived from, such as its instances.
 func serviceSource[T any](table *store.Table[T], serviceOf func(T) string) source {
-	return source{ChangeKind(state.Services.Kind()), table, func(c *Controller, commit store.Commit, scope string) (changes []Change) {
+	return source{ChangeKind(state.Services.Any.Kind()), table, func(c *Controller, commit store.Commit, scope string) (changes []Change) {
 		ids := map[string]bool{}
 		for row := range table.Changes(commit) {
 			ids[serviceOf(row.Old)], ids[serviceOf(row.New)] = true, true

@@ -51,13 +51,13 @@ func TestKeptKeysReachTheInstance(t *testing.T) {
 		_, err = w.c.CreateInstances(w.ctx, w.tenant.ID, InstanceRequest{Workload: "web", SSHKeyNames: []string{"laptop"}})
 		w.refused("a container with a key", err, cluster.ErrInvalid, "for virtual machines")
 
-		_, err = Of(w.c, state.SSHKeys).Get(w.ctx, other.ID, kept.ID)
+		_, err = FindRow(w.ctx, w.c, state.SSHKeys, other.ID, kept.ID)
 		w.refused("another tenant's", err, cluster.ErrNotFound, kept.ID)
-		w.refused("delete another tenant's", Of(w.c, state.SSHKeys).Delete(w.ctx, other.ID, "laptop"), cluster.ErrNotFound, "laptop")
-		if list, _, err := Of(w.c, state.SSHKeys).List(w.ctx, other.ID, Page{}); err != nil || len(list) != 0 {
+		w.refused("delete another tenant's", DeleteRow(w.ctx, w.c, state.SSHKeys, other.ID, "laptop"), cluster.ErrNotFound, "laptop")
+		if list, _, err := ListRows(w.ctx, w.c, state.SSHKeys, other.ID, Page{}); err != nil || len(list) != 0 {
 			t.Errorf("another tenant lists %+v, %v", list, err)
 		}
-		if err := Of(w.c, state.SSHKeys).Delete(w.ctx, w.tenant.ID, "laptop"); err != nil {
+		if err := DeleteRow(w.ctx, w.c, state.SSHKeys, w.tenant.ID, "laptop"); err != nil {
 			t.Fatal(err)
 		}
 		i, err := w.c.Instance(w.ctx, w.tenant.ID, made[0].ID)
@@ -116,7 +116,7 @@ func TestKeysGoWithTheirTenant(t *testing.T) {
 		if err := w.c.DeleteTenant(w.ctx, other.ID); err != nil {
 			t.Fatal(err)
 		}
-		if list, _, err := Of(w.c, state.SSHKeys).List(w.ctx, Operator, Page{}); err != nil || len(list) != 0 {
+		if list, _, err := ListRows(w.ctx, w.c, state.SSHKeys, Operator, Page{}); err != nil || len(list) != 0 {
 			t.Errorf("%+v, %v", list, err)
 		}
 	})

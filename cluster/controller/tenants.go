@@ -78,7 +78,7 @@ func findTenant(r store.Reader, scope, ref string, match ...Tag) (cluster.Tenant
 	if err != nil {
 		return cluster.Tenant{}, state.NoSuch("tenant", ref)
 	}
-	return tenant, checkMatch("tenant", ref, tenant, match)
+	return tenant, CheckMatch("tenant", ref, tenant, match)
 }
 
 // StoreInMemory reports whether a restart of the controller deletes all tenants.

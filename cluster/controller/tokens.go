@@ -90,7 +90,7 @@ func findToken(r store.Reader, id string, match ...Tag) (cluster.Token, error) {
 	if err != nil {
 		return token, state.NoSuch("token", id)
 	}
-	return token, checkMatch("token", id, token, match)
+	return token, CheckMatch("token", id, token, match)
 }
 
 // checkToken refuses a secret that lets nobody join now. The id by which the token is found says

@@ -29,7 +29,7 @@ func (c *Controller) InstanceHistory(ctx context.Context, scope, ref string, p h
 
 // ServiceHistory returns the total usage of a service's instances, including replaced ones.
 func (c *Controller) ServiceHistory(ctx context.Context, scope, ref string, p history.Period) ([]history.Sample, error) {
-	service, err := Of(c, state.Services).Get(ctx, scope, ref)
+	service, err := FindRow(ctx, c, state.Services, scope, ref)
 	if err != nil {
 		return nil, err
 	}

@@ -16,12 +16,12 @@ import (
 
 // Volumes lists the volumes of a scope.
 func (c *Controller) Volumes(ctx context.Context, scope string, p Page) ([]cluster.Volume, string, error) {
-	return Of(c, state.Volumes).List(ctx, scope, p)
+	return ListRows(ctx, c, state.Volumes, scope, p)
 }
 
 // Volume looks a volume up by id or name.
 func (c *Controller) Volume(ctx context.Context, scope, ref string) (cluster.Volume, error) {
-	return Of(c, state.Volumes).Get(ctx, scope, ref)
+	return FindRow(ctx, c, state.Volumes, scope, ref)
 }
 
 // changeVolume changes one volume.

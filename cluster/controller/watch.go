@@ -62,10 +62,10 @@ func sources() []source {
 		clusterSource(ChangePool, state.Pools, nil),
 		clusterSource(ChangeToken, state.Tokens, nil),
 		clusterSource(ChangeController, state.Controllers, nil),
-		{ChangeKind(state.Users.Kind()), state.Users, (*Controller).userChanges},
+		{ChangeKind(state.Users.Any.Kind()), state.Users, (*Controller).userChanges},
 	}
 	for _, noun := range state.Nouns() {
-		if noun != state.AnyOwned(state.Instances) && noun != state.AnyOwned(state.Users) {
+		if noun != state.Instances.Any && noun != state.Users.Any {
 			all = append(all, nounSource(noun))
 		}
 	}
@@ -98,7 +98,7 @@ func (c *Controller) Watch(ctx context.Context, scope string, kinds ...ChangeKin
 	chosen := slices.DeleteFunc(sources(), func(s source) bool { return !wanted(s.kind) })
 	options := store.WatchOptions{Owners: state.Owners(scope)}
 	for _, s := range chosen {
-		options.Tables = append(options.Tables, s.table.Name())
+		options.Tables = append(options.Tables, s.table.Untyped().Name())
 	}
 	var progress <-chan Change
 	cancel := func() {}
@@ -159,7 +159,7 @@ func (c *Controller) changesOf(commit store.Commit, scope string, chosen []sourc
 	return changes
 }
 
-func nounSource(noun state.AnyOwned) source {
+func nounSource(noun *state.AnyOwned) source {
 	return source{ChangeKind(noun.Kind()), noun, func(c *Controller, commit store.Commit, scope string) (changes []Change) {
 		for seen := range noun.Seen(commit, scope) {
 			changes = append(changes, Change{ID: seen.ID, Deleted: seen.Row == nil, Object: c.described(seen.Row)})

@@ -22,7 +22,7 @@ func (c *Controller) CreateWorkload(ctx context.Context, scope string, request W
 	if err != nil {
 		return workload, err
 	}
-	return workload, Of(c, state.Workloads).Add(ctx, workload)
+	return workload, AddRow(ctx, c, state.Workloads, workload)
 }
 
 // NewWorkload validates a request and returns the row for it, which it does not store.
@@ -72,7 +72,7 @@ func (c *Controller) validateWorkload(workload cluster.Workload) error {
 
 // Workloads lists a tenant's own and all public workloads; the operator sees all.
 func (c *Controller) Workloads(ctx context.Context, scope string, p Page) ([]cluster.Workload, string, error) {
-	return Of(c, state.Workloads).List(ctx, scope, p)
+	return ListRows(ctx, c, state.Workloads, scope, p)
 }
 
 // WorkloadName is the name of a workload, or its id when it is gone.
@@ -89,7 +89,7 @@ func (c *Controller) JobName(id string) string { return state.JobName(c.store.La
 // Workload looks a workload up by id or name; a tenant's own goes before a public one of the same
 // name.
 func (c *Controller) Workload(ctx context.Context, scope, ref string) (cluster.Workload, error) {
-	return Of(c, state.Workloads).Get(ctx, scope, ref)
+	return FindRow(ctx, c, state.Workloads, scope, ref)
 }
 
 // DeleteWorkload deletes a workload without instances, else ErrConflict. An instance that is being

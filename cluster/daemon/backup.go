@@ -68,7 +68,7 @@ func (e Environment) CheckStore(ctx context.Context) (found Saved, err error) {
 		defer writing.Wait()
 		defer reader.Close()
 		writing.Go(func() { writer.CloseWithError(write(writer)) })
-		found, err = backupfile.CheckReader(ctx, e.StoreName(), reader)
+		found, err = backupfile.CheckReader(ctx, state.Schema(), e.StoreName(), reader)
 		return err
 	})
 	return found, err
@@ -111,7 +111,7 @@ func (e Environment) RestoreStore(ctx context.Context, name string, may backupfi
 		return found, "", err
 	}
 	defer file.Close()
-	found, err = backupfile.CheckReader(ctx, name, file)
+	found, err = backupfile.CheckReader(ctx, state.Schema(), name, file)
 	if err != nil {
 		return found, "", err
 	}

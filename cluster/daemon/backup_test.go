@@ -27,12 +27,12 @@ import (
 func TestBackupOfAnEtcdCluster(t *testing.T) {
 	e := onEtcd(etcdtest.New(t))
 	e.Log = io.Discard
-	state, err := e.openStore(t.Context(), e.logger())
+	db, err := e.openStore(t.Context(), e.logger())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer state.Close()
-	service, err := controller.New(controller.Config{Store: state})
+	defer db.Close()
+	service, err := controller.New(controller.Config{Store: db})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,10 +56,10 @@ func TestBackupOfAnEtcdCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	// green, too
-	if replaced, err := backupfile.Check(t.Context(), kept); err != nil || replaced.Rows <= saved.Rows {
+	if replaced, err := backupfile.Check(t.Context(), state.Schema(), kept); err != nil || replaced.Rows <= saved.Rows {
 		t.Errorf("kept is %+v, %v", replaced, err)
 	}
-	<-state.Done()
+	<-db.Done()
 	found, err := e.CheckStore(t.Context())
 	if err != nil || found.Rows != saved.Rows+1 { // with the mark of the restore
 		t.Errorf("%+v, %v; saved was %+v", found, err, saved)

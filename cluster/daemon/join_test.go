@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 	"github.com/ciaocloud/ciao/cluster/install"
@@ -196,7 +197,7 @@ func TestStoreIsKeptBeforeItIsMigrated(t *testing.T) {
 	if err != nil || len(kept) != 1 {
 		t.Fatalf("kept are %v, %v", kept, err)
 	}
-	if found, err := backupfile.Check(t.Context(), kept[0]); err != nil || found.Schema != 0 || found.Rows < 10 {
+	if found, err := backupfile.Check(t.Context(), state.Schema(), kept[0]); err != nil || found.Schema != 0 || found.Rows < 10 {
 		t.Errorf("it has %+v, %v", found, err)
 	}
 }

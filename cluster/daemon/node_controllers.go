@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // apiClient configures a daemon's client of the API, without credentials.
@@ -96,7 +97,7 @@ func (n node) control() (control []netip.AddrPort, err error) {
 			control = append(control, place)
 		}
 	}
-	slices.SortFunc(control, netip.AddrPort.Compare) // a new leader changes no rule
+	sorting.Sort(control, netip.AddrPort.Compare) // a new leader changes no rule
 	return control, nil
 }
 

@@ -36,7 +36,7 @@ func (d controllerDaemon) newReplica(db *store.DB, keys loop.Keys, blobs *blob.S
 	return &replica{
 		daemon:   d,
 		db:       db,
-		settings: &settings.Keeper{Store: db, Keys: keys, Config: d.Config, Logger: d.logger},
+		settings: &settings.Keeper{Store: db, Row: members.SettingsRow{Keys: keys}, Config: d.Config, Logger: d.logger},
 		images:   &mirror.Mirror{Store: db, Blobs: blobs, Own: d.Config.Controller.Address, HTTP: d.peers, Logger: d.logger, TimeScale: d.Config.TimeScale},
 	}
 }

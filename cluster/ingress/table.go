@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 	"github.com/ciaocloud/ciao/internal/fair"
 	"github.com/ciaocloud/ciao/internal/httplimit"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // webRequests bounds the open requests of the web UI, which counts as a tenant without an id.
@@ -100,7 +101,7 @@ func (p *Proxy) compile(state routing.State, old *table) *table {
 		p.addSite(t, old, subnet, site)
 	}
 	for _, h := range t.hosts {
-		slices.SortFunc(h.routes, func(a, b *route) int { return cmp.Compare(len(b.Path), len(a.Path)) })
+		sorting.Sort(h.routes, func(a, b *route) int { return cmp.Compare(len(b.Path), len(a.Path)) })
 	}
 	if name := state.Settings.WebHost; name != "" {
 		web := &route{Route: routing.Route{Host: name, Port: cluster.IngressHTTPPort}, tenant: &tenant{}, maxRequests: webRequests, service: &service{next: new(0)}}

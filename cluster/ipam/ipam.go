@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -108,7 +109,7 @@ func Release(used []cluster.AddressRange, released ...cluster.AddressRange) ([]c
 
 // merge sorts ranges and joins adjacent ones.
 func merge(ranges []cluster.AddressRange) []cluster.AddressRange {
-	slices.SortFunc(ranges, func(a, b cluster.AddressRange) int { return int(int64(a.First) - int64(b.First)) })
+	sorting.Sort(ranges, func(a, b cluster.AddressRange) int { return int(int64(a.First) - int64(b.First)) })
 	var merged []cluster.AddressRange
 	for _, r := range ranges {
 		if k := len(merged) - 1; k >= 0 && r.First <= merged[k].Last+1 {
@@ -123,7 +124,7 @@ func merge(ranges []cluster.AddressRange) []cluster.AddressRange {
 // NextPrefix is the lowest prefix in pool with the given length that overlaps no taken one; false
 // if there is none.
 func NextPrefix(pool netip.Prefix, bits int, taken []netip.Prefix) (netip.Prefix, bool) {
-	sorted := slices.SortedFunc(slices.Values(taken), func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
+	sorted := sorting.Sorted(slices.Values(taken), func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
 	size := uint64(1) << (32 - bits)
 	start, end := bounds(pool)
 	for candidate := start; candidate+size <= end; {

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -86,7 +87,7 @@ func (w *mountWatch) startsWait() bool {
 }
 
 func (w *mountWatch) tellOwners(mounts []storage.Mount, found diagnosis) {
-	slices.SortFunc(mounts, func(a, b storage.Mount) int { return cmp.Compare(a.ID, b.ID) }) // for a stable reason
+	sorting.Sort(mounts, func(a, b storage.Mount) int { return cmp.Compare(a.ID, b.ID) }) // for a stable reason
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	troubled := map[*owner]bool{}

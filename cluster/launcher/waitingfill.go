@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // The VOLUME directories of a moved or restored container wait in the worker's area until the
@@ -93,7 +94,7 @@ func (l *Launcher) fillFromWaiting(ctx context.Context, d payload.Delete) (fille
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(waiting, func(a, b driver.OwnData) int { return cmp.Compare(a.Target, b.Target) }) // outer ones first
+	sorting.Sort(waiting, func(a, b driver.OwnData) int { return cmp.Compare(a.Target, b.Target) }) // outer ones first
 	for _, v := range d.Volumes {
 		keeper, err := l.keeperOf(v)
 		if err != nil || v.Content != cluster.ContentFiles || v.ReadOnly || v.Subpath != "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // side is what a CNCI translates for one address family.
@@ -71,7 +72,7 @@ func checkMappings(problems *cluster.Problems, wanted CNCI) {
 }
 
 func sortedMappings(mappings []Mapping) []Mapping {
-	return slices.SortedFunc(slices.Values(mappings), func(a, b Mapping) int {
+	return sorting.Sorted(slices.Values(mappings), func(a, b Mapping) int {
 		return cmp.Or(a.External.Compare(b.External), a.Internal.Compare(b.Internal))
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Image is what one namespace contains, or should contain. The plan compares two images, and tests
@@ -173,8 +175,8 @@ func (t Table) clone() Table {
 
 // sorted puts the sets and chains into the order in which they are read from the kernel.
 func (t Table) sorted() Table {
-	slices.SortFunc(t.Sets, func(a, b Set) int { return strings.Compare(a.Name, b.Name) })
-	slices.SortFunc(t.Chains, func(a, b Chain) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Sort(t.Sets, func(a, b Set) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Sort(t.Chains, func(a, b Chain) int { return strings.Compare(a.Name, b.Name) })
 	return t
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Plan computes the steps from current to wanted. Each step is possible when its turn comes, and at
@@ -197,13 +199,13 @@ func planEntries[K comparable](current, wanted map[K]bool, order func(a, b K) in
 // sortedLinks puts bridges first, then VXLAN devices, then ports; of one kind by name.
 func sortedLinks(links map[string]Link) []Link {
 	rank := map[LinkKind]int{LinkBridge: 1, LinkVXLAN: 2, LinkVeth: 3, LinkTap: 3}
-	return slices.SortedFunc(maps.Values(links), func(a, b Link) int {
+	return sorting.Sorted(maps.Values(links), func(a, b Link) int {
 		return cmp.Or(cmp.Compare(rank[a.Kind], rank[b.Kind]), cmp.Compare(a.Name, b.Name))
 	})
 }
 
 func sortedTables(tables map[TableID]Table) []TableID {
-	return slices.SortedFunc(maps.Keys(tables), func(a, b TableID) int {
+	return sorting.Sorted(maps.Keys(tables), func(a, b TableID) int {
 		return cmp.Or(cmp.Compare(a.Family, b.Family), cmp.Compare(a.Name, b.Name))
 	})
 }
@@ -216,6 +218,6 @@ func missing[K comparable](want, have map[K]bool, order func(a, b K) int) []K {
 			rest = append(rest, key)
 		}
 	}
-	slices.SortFunc(rest, order)
+	sorting.Sort(rest, order)
 	return rest
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -116,7 +117,7 @@ func (w *tunnelWatch) plan(peers []netip.Addr, mtu int) (echoes []Echo) {
 		}
 		return w.round - s.tested
 	}
-	due := slices.SortedFunc(maps.Keys(w.suspects), func(a, b netip.Addr) int { return cmp.Or(overdue(b)-overdue(a), a.Compare(b)) })
+	due := sorting.Sorted(maps.Keys(w.suspects), func(a, b netip.Addr) int { return cmp.Or(overdue(b)-overdue(a), a.Compare(b)) })
 	for k, peer := range due {
 		s := w.suspects[peer]
 		if k >= suspectsInRound {

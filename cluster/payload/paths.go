@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // SubnetPaths says how frames reach a subnet's gateway and instances. All nodes with the subnet get
@@ -99,7 +101,7 @@ func (p SubnetPaths) Follow(news SubnetPaths) (SubnetPaths, bool) {
 	}
 	// Of equal MACs the first stays, which is the new one.
 	all := slices.Concat(news.Neighbours, p.Neighbours)
-	slices.SortStableFunc(all, func(a, b Neighbour) int { return cmp.Compare(a.MAC, b.MAC) })
+	sorting.SortStable(all, func(a, b Neighbour) int { return cmp.Compare(a.MAC, b.MAC) })
 	all = slices.CompactFunc(all, func(a, b Neighbour) bool { return a.MAC == b.MAC })
 	gone := slices.Sorted(slices.Values(news.Gone))
 	news.Since, news.Gone, news.Members = 0, nil, nil

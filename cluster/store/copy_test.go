@@ -30,7 +30,7 @@ type awkward struct {
 func TestCopiesEqualDecodedRows(t *testing.T) {
 	types := []reflect.Type{reflect.TypeFor[awkward]()}
 	for _, table := range state.Schema().Tables {
-		types = append(types, store.RowType(table))
+		types = append(types, table.Untyped().RowType())
 	}
 	for _, typ := range types {
 		compared := 0

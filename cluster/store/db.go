@@ -32,8 +32,8 @@ type DB struct {
 	backend Backend
 	schema  Schema
 	log     *slog.Logger
-	numbers map[*tableDef]int
-	names   map[string]*tableDef
+	numbers map[*Untyped]int
+	names   map[string]*Untyped
 
 	current atomic.Pointer[image]
 	fence   atomic.Int64 // the revision of the schema's row; see Replicated
@@ -70,16 +70,16 @@ func open(ctx context.Context, b Backend, schema Schema, log *slog.Logger) (*DB,
 	}
 	db := &DB{
 		backend: b, schema: schema, log: log,
-		numbers:  map[*tableDef]int{},
-		names:    map[string]*tableDef{},
+		numbers:  map[*Untyped]int{},
+		names:    map[string]*Untyped{},
 		pending:  map[Revision][]write{},
 		advanced: make(chan struct{}),
 		watchers: map[*watcher]struct{}{},
 		inflight: newInflight(),
 	}
 	for i, t := range schema.Tables {
-		db.numbers[t.definition()] = i
-		db.names[t.Name()] = t.definition()
+		db.numbers[t.Untyped()] = i
+		db.names[t.Untyped().name] = t.Untyped()
 	}
 	rows, revision, err := schema.loadMigrated(MakingRoom(ctx), b)
 	if err != nil {
@@ -97,9 +97,9 @@ func open(ctx context.Context, b Backend, schema Schema, log *slog.Logger) (*DB,
 
 // imageOf decodes all rows.
 func (db *DB) imageOf(rows []RawRow, revision Revision) (*image, error) {
-	img := &image{revision: revision, tables: make([]*tableImage, len(db.schema.Tables))}
+	img := &image{revision: revision, tables: make([]tableImage, len(db.schema.Tables))}
 	for i, t := range db.schema.Tables {
-		img.tables[i] = newTableImage(t.definition())
+		img.tables[i] = newTableImage(t.Untyped())
 	}
 	for _, raw := range rows {
 		if raw.Path == schemaPath {
@@ -219,13 +219,13 @@ type reader struct {
 
 func (r reader) Revision() Revision { return r.img.revision }
 
-func (r reader) find(d *tableDef, key string) *row { return r.scan(d).get(key) }
+func (r reader) find(d *Untyped, key string) *row { return r.scan(d).get(key) }
 
-func (r reader) last(d *tableDef) *row { return r.scan(d).last() }
+func (r reader) last(d *Untyped) *row { return r.scan(d).last() }
 
-func (r reader) scan(d *tableDef) *tableImage { return r.img.tables[r.db.number(d)] }
+func (r reader) scan(d *Untyped) tableImage { return r.img.tables[r.db.number(d)] }
 
-func (db *DB) number(d *tableDef) int {
+func (db *DB) number(d *Untyped) int {
 	n, ok := db.numbers[d]
 	if !ok {
 		panic("store: not opened with table " + d.name)

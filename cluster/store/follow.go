@@ -14,7 +14,7 @@ import (
 
 // write is one decoded row of a transaction; a nil row deletes.
 type write struct {
-	table *tableDef
+	table *Untyped
 	key   string
 	row   *row
 	raw   []byte

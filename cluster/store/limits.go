@@ -32,7 +32,7 @@ const (
 	maxPrefixBytes = 128
 )
 
-func checkRow(d *tableDef, key string, b []byte) error {
+func checkRow(d *Untyped, key string, b []byte) error {
 	switch {
 	case key == "":
 		return fmt.Errorf("%s: a row needs a key: %w", d.name, cluster.ErrInvalid)

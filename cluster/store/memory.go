@@ -78,9 +78,22 @@ func entryLess(a, b entry) bool {
 }
 
 // tableImage is a table with its indexes at one revision. Once published it is only read and
-// cloned.
-type tableImage struct {
-	def     *tableDef
+// cloned. It is an interface to hide the generic B-trees, which Go would compile again in every
+// package that uses a Reader or a DB.
+type tableImage interface {
+	clone() tableImage
+	len() int
+	get(key string) *row
+	last() *row
+	each(of selection, yield func(*row) bool)
+	tally(of term) Tally
+	eachTally(index int, yield func(value string, total Tally) bool)
+	set(key string, r *row) (before *row)
+}
+
+// trees implements tableImage.
+type trees struct {
+	def     *Untyped
 	rows    *btree.BTreeG[item]
 	indexes []*btree.BTreeG[entry]
 	tallies []*btree.Map[string, Tally] // by index; nil for one that keeps no totals
@@ -90,9 +103,9 @@ type tableImage struct {
 // index that changes.
 const degree = 6
 
-func newTableImage(d *tableDef) *tableImage {
+func newTableImage(d *Untyped) tableImage {
 	options := btree.Options{Degree: degree, NoLocks: true}
-	t := &tableImage{def: d, rows: btree.NewBTreeGOptions(itemLess, options)}
+	t := &trees{def: d, rows: btree.NewBTreeGOptions(itemLess, options)}
 	t.tallies = make([]*btree.Map[string, Tally], len(d.indexes))
 	for i, ix := range d.indexes {
 		if ix.weigh != nil {
@@ -105,8 +118,8 @@ func newTableImage(d *tableDef) *tableImage {
 
 // clone makes a copy in constant time. It writes to the source's ownership mark, so callers clone a
 // shared image under the engine's lock. Readers never look at the mark.
-func (t *tableImage) clone() *tableImage {
-	c := &tableImage{
+func (t *trees) clone() tableImage {
+	c := &trees{
 		def:     t.def,
 		rows:    t.rows.Copy(),
 		indexes: make([]*btree.BTreeG[entry], len(t.indexes)),
@@ -121,35 +134,63 @@ func (t *tableImage) clone() *tableImage {
 	return c
 }
 
-func (t *tableImage) get(key string) *row {
+func (t *trees) get(key string) *row {
 	found, _ := t.rows.Get(item{key: sortKeyOf(key)})
 	return found.row
 }
 
+func (t *trees) len() int { return t.rows.Len() }
+
 // last is the row with the greatest key; nil if there is none.
-func (t *tableImage) last() *row {
+func (t *trees) last() *row {
 	found, _ := t.rows.Max()
 	return found.row
 }
 
+func (t *trees) each(of selection, yield func(*row) bool) {
+	switch {
+	case of.indexed && of.before != "":
+		t.lookupBefore(of.term, of.before, yield)
+	case of.indexed:
+		t.lookup(of.term, yield)
+	case of.before != "":
+		t.allBefore(of.before, yield)
+	default:
+		t.all(yield)
+	}
+}
+
+func (t *trees) tally(of term) (total Tally) {
+	if tallies := t.tallies[of.index]; tallies != nil {
+		total, _ = tallies.Get(of.value)
+	}
+	return total
+}
+
+func (t *trees) eachTally(index int, yield func(string, Tally) bool) {
+	if tallies := t.tallies[index]; tallies != nil {
+		tallies.Scan(yield)
+	}
+}
+
 // all yields the rows in order of their keys.
-func (t *tableImage) all(yield func(*row) bool) {
+func (t *trees) all(yield func(*row) bool) {
 	t.rows.Scan(func(found item) bool { return yield(found.row) })
 }
 
 // allBefore yields the rows whose keys are less than end, in descending order.
-func (t *tableImage) allBefore(end string, yield func(*row) bool) {
+func (t *trees) allBefore(end string, yield func(*row) bool) {
 	t.rows.Descend(item{key: sortKeyOf(end)}, func(found item) bool { return found.key.text == end || yield(found.row) })
 }
 
 // lookup yields the rows with a term, in order of their keys.
-func (t *tableImage) lookup(wanted term, yield func(*row) bool) {
+func (t *trees) lookup(wanted term, yield func(*row) bool) {
 	from := entryOf(wanted.value, sortKey{})
 	t.indexes[wanted.index].Ascend(from, func(e entry) bool { return e.hash == from.hash && t.visit(e, wanted, yield) })
 }
 
 // lookupBefore is allBefore for the rows with a term.
-func (t *tableImage) lookupBefore(wanted term, end string, yield func(*row) bool) {
+func (t *trees) lookupBefore(wanted term, end string, yield func(*row) bool) {
 	from := entryOf(wanted.value, sortKeyOf(end))
 	t.indexes[wanted.index].Descend(from, func(e entry) bool {
 		return e.hash == from.hash && (e.key.text == end || t.visit(e, wanted, yield))
@@ -157,13 +198,13 @@ func (t *tableImage) lookupBefore(wanted term, end string, yield func(*row) bool
 }
 
 // visit yields the row of an entry, unless only the hash of its value matches.
-func (t *tableImage) visit(e entry, wanted term, yield func(*row) bool) (more bool) {
+func (t *trees) visit(e entry, wanted term, yield func(*row) bool) (more bool) {
 	found, _ := t.rows.Get(item{key: e.key})
 	return !found.row.has(wanted) || yield(found.row)
 }
 
 // set replaces the row with a key and returns the old one; nil removes the row.
-func (t *tableImage) set(key string, r *row) (before *row) {
+func (t *trees) set(key string, r *row) (before *row) {
 	var old item
 	at := sortKeyOf(key)
 	if r == nil {
@@ -195,7 +236,7 @@ func (t *tableImage) set(key string, r *row) (before *row) {
 }
 
 // weigh returns what a row adds to the total of one of its terms.
-func (t *tableImage) weigh(of term, r *row) Tally {
+func (t *trees) weigh(of term, r *row) Tally {
 	if weigh := t.def.indexes[of.index].weigh; weigh != nil {
 		return weigh(r.value, r.size)
 	}
@@ -203,7 +244,7 @@ func (t *tableImage) weigh(of term, r *row) Tally {
 }
 
 // count adds to the total of a term.
-func (t *tableImage) count(of term, growth Tally) {
+func (t *trees) count(of term, growth Tally) {
 	if growth == (Tally{}) {
 		return
 	}
@@ -219,5 +260,5 @@ func (t *tableImage) count(of term, growth Tally) {
 // image is all tables at one revision.
 type image struct {
 	revision Revision
-	tables   []*tableImage
+	tables   []tableImage
 }

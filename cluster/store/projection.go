@@ -13,25 +13,24 @@ type Projection[T, P any] struct {
 // Project declares the projection of a table. Call it for a package variable. derive must depend
 // only on the row. Project panics if the table has a projection already.
 func Project[T, P any](t *Table[T], derive func(T) P) *Projection[T, P] {
-	if t.def.projected {
-		panic("store: table " + t.def.name + " has a projection already")
+	if t.untyped.projected {
+		panic("store: table " + t.untyped.name + " has a projection already")
 	}
-	t.def.projected = true
+	t.untyped.projected = true
 	return &Projection[T, P]{t, derive}
 }
 
-// All is [Table.All] for the projection.
+// All is Table.All for the projection.
 func (p *Projection[T, P]) All(r Reader) iter.Seq[*P] {
 	return func(yield func(*P) bool) {
-		r.scan(p.table.def).all(func(found *row) bool { return yield(p.of(found)) })
+		p.table.untyped.all(r).each(func(found *row) bool { return yield(p.of(found)) })
 	}
 }
 
-// By is [Table.By] for the projection.
+// By is Table.By for the projection.
 func (p *Projection[T, P]) By(r Reader, index, value string) iter.Seq[*P] {
-	n := p.table.def.index(index)
 	return func(yield func(*P) bool) {
-		r.scan(p.table.def).lookup(term{n, value}, func(found *row) bool { return yield(p.of(found)) })
+		p.table.untyped.by(r, index, value).each(func(found *row) bool { return yield(p.of(found)) })
 	}
 }
 
@@ -39,7 +38,7 @@ func (p *Projection[T, P]) of(r *row) *P {
 	if known, ok := r.projection.Load().(*P); ok {
 		return known
 	}
-	derived := p.derive(p.table.value(r))
+	derived := p.derive(*r.value.(*T))
 	r.projection.Store(&derived) // concurrent readers store equal values
 	return &derived
 }

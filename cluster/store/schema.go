@@ -62,10 +62,10 @@ func (s Schema) latest() schemaRow {
 func (s Schema) check() error {
 	names := map[string]bool{}
 	for _, t := range s.Tables {
-		if names[t.Name()] {
-			return fmt.Errorf("schema: two tables are named %s", t.Name())
+		if names[t.Untyped().Name()] {
+			return fmt.Errorf("schema: two tables are named %s", t.Untyped().Name())
 		}
-		names[t.Name()] = true
+		names[t.Untyped().Name()] = true
 	}
 	for i, m := range s.Migrations {
 		if m.Number != i+1 {

@@ -1,9 +1,6 @@
 package store
 
-import (
-	"context"
-	"iter"
-)
+import "context"
 
 // Revision orders the transactions of a store: each one that writes has a higher revision than all
 // before it. Zero is before the first.
@@ -44,9 +41,9 @@ type Store interface {
 type Reader interface {
 	// Revision of the snapshot, which includes this transaction and all before it.
 	Revision() Revision
-	find(*tableDef, string) *row
-	last(*tableDef) *row
-	scan(*tableDef) *tableImage
+	find(*Untyped, string) *row
+	last(*Untyped) *row
+	scan(*Untyped) tableImage
 }
 
 // Tx is a transaction: a Reader that sees its own writes. It is valid until its function returns.
@@ -55,7 +52,7 @@ type Tx interface {
 	Reader
 	// Operations is how many of MaxOperations it has used so far.
 	Operations() int
-	write(*tableDef, string, *row, []byte) error
+	write(*Untyped, string, *row, []byte) error
 }
 
 // WatchOptions say what a watcher gets.
@@ -89,7 +86,7 @@ type Commit struct {
 	// revision is at least Revision, and commits up to the View's revision, which may still follow,
 	// contain nothing new.
 	Resync bool
-	// Changes are in the order of the writes, with one per row; none with Resync. [Table.Changes]
+	// Changes are in the order of the writes, with one per row; none with Resync. Table.Changes
 	// returns them typed.
 	Changes []Change
 }
@@ -100,46 +97,4 @@ type Change struct {
 	Key   string
 
 	before, after *row
-}
-
-// RowChange is a change of a row with a known type.
-type RowChange[T any] struct {
-	Key string
-	// Created: the row is new, and Old is the zero value. Deleted: the row is gone, and New is the
-	// zero value.
-	Created, Deleted bool
-	Old, New         T
-}
-
-// PeekChanges is Changes without copies: it yields each row before and after the commit, or nil
-// where there is none. Never modify the rows.
-func (t *Table[T]) PeekChanges(b Commit) iter.Seq2[*T, *T] {
-	return func(yield func(before, after *T) bool) {
-		for _, c := range b.Changes {
-			if c.Table == t.def.name && !yield(pointer[T](c.before), pointer[T](c.after)) {
-				return
-			}
-		}
-	}
-}
-
-// Changes yields the commit's changes of this table.
-func (t *Table[T]) Changes(b Commit) iter.Seq[RowChange[T]] {
-	return func(yield func(RowChange[T]) bool) {
-		for _, c := range b.Changes {
-			if c.Table != t.def.name {
-				continue
-			}
-			rc := RowChange[T]{Key: c.Key, Created: c.before == nil && c.after != nil, Deleted: c.after == nil}
-			if c.before != nil {
-				rc.Old = t.value(c.before)
-			}
-			if c.after != nil {
-				rc.New = t.value(c.after)
-			}
-			if !yield(rc) {
-				return
-			}
-		}
-	}
 }

@@ -7,7 +7,7 @@ import (
 
 // rowID names a row of a DB.
 type rowID struct {
-	table *tableDef
+	table *Untyped
 	key   string
 }
 
@@ -21,16 +21,16 @@ type transaction struct {
 	seen    map[rowID]Revision
 	writes  []write
 	at      map[rowID]int // position in writes
-	written []*tableDef
+	written []*Untyped
 	// tables that it wrote to and then read as a whole, as it sees them
-	own  map[*tableDef]*tableImage
+	own  map[*Untyped]tableImage
 	over bool
 }
 
 var errOver = errors.New("store: transaction used after its function returned")
 
 func newTransaction(db *DB) *transaction {
-	return &transaction{db: db, base: db.current.Load(), seen: map[rowID]Revision{}, at: map[rowID]int{}, own: map[*tableDef]*tableImage{}}
+	return &transaction{db: db, base: db.current.Load(), seen: map[rowID]Revision{}, at: map[rowID]int{}, own: map[*Untyped]tableImage{}}
 }
 
 func (tx *transaction) Revision() Revision { return tx.base.revision }
@@ -38,7 +38,7 @@ func (tx *transaction) Revision() Revision { return tx.base.revision }
 func (tx *transaction) Operations() int { return len(tx.seen) }
 
 // find returns a row, and records that the transaction depends on the row or its absence.
-func (tx *transaction) find(d *tableDef, key string) *row {
+func (tx *transaction) find(d *Untyped, key string) *row {
 	id := rowID{d, key}
 	if i, ok := tx.at[id]; ok {
 		return tx.writes[i].row
@@ -56,7 +56,7 @@ func (tx *transaction) find(d *tableDef, key string) *row {
 // scan returns the table as the transaction sees it now. Only a transaction that has written to a
 // table and then reads all of it needs its own copy. A loop over the returned table does not see
 // later writes.
-func (tx *transaction) scan(d *tableDef) *tableImage {
+func (tx *transaction) scan(d *Untyped) tableImage {
 	if own := tx.own[d]; own != nil {
 		return own.clone()
 	}
@@ -78,7 +78,7 @@ func (tx *transaction) scan(d *tableDef) *tableImage {
 
 // last returns the row with the greatest key. It does not copy the table, because a log reads its
 // last row before every write.
-func (tx *transaction) last(d *tableDef) *row {
+func (tx *transaction) last(d *Untyped) *row {
 	if len(tx.writes) > MaxOperations { // a dry run, for which the loop would be quadratic
 		return tx.scan(d).last()
 	}
@@ -95,7 +95,7 @@ func (tx *transaction) last(d *tableDef) *row {
 	return last
 }
 
-func (tx *transaction) write(d *tableDef, key string, r *row, raw []byte) error {
+func (tx *transaction) write(d *Untyped, key string, r *row, raw []byte) error {
 	if tx.over {
 		return errOver
 	}

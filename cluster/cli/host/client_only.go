@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// ClientOnly implements [Commands] for a program that links no daemon, and refuses each of them.
+// ClientOnly refuses the [Commands] that need a daemon, for a program that links none.
 type ClientOnly struct{ Process }
 
 func (ClientOnly) LocalOperator() (client.Config, bool) { return client.Config{}, false }

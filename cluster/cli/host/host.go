@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -33,6 +34,7 @@ type Commands interface {
 	LocalOperator() (client.Config, bool)
 	RevokeLocally(clusterFile string, certificates []string) (list string, err error)
 	OpenLocalStore(run *cli.Context, clusterFile string) (LocalStore, error)
+	StoreSchema() store.Schema // for verifying backups, which a client can do too
 
 	// The surroundings that select the cluster and the Compose project; see [Process].
 	Getenv(name string) string

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/textfile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
@@ -107,7 +108,7 @@ func requestDocument(data []byte) (document yamlfile.Document, err error) {
 }
 
 func (t *translation) containers(all map[string]caravelaContainer) (containers []edgeapi.Container) {
-	for _, key := range slices.SortedFunc(maps.Keys(all), func(a, b string) int {
+	for _, key := range sorting.Sorted(maps.Keys(all), func(a, b string) int {
 		return cmp.Or(t.places[a].Line-t.places[b].Line, t.places[a].Column-t.places[b].Column, cmp.Compare(a, b))
 	}) {
 		if strings.HasPrefix(key, "x-") && all[key].Image == "" {

@@ -3,11 +3,11 @@ package acme
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -89,7 +89,7 @@ func plan(s situation) steps {
 			p.put = append(p.put, *row)
 		}
 	}
-	slices.SortFunc(p.put, func(a, b cluster.HostCertificate) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(p.put, func(a, b cluster.HostCertificate) int { return cmp.Compare(a.Name, b.Name) })
 	return p.steps
 }
 
@@ -177,7 +177,7 @@ func (p *planner) tendUnwanted() {
 	}
 	for rows := range maps.Values(kept) {
 		if len(rows) > keptPerTenant {
-			slices.SortFunc(rows, func(a, b cluster.HostCertificate) int {
+			sorting.Sort(rows, func(a, b cluster.HostCertificate) int {
 				return cmp.Or(b.NotAfter.Compare(a.NotAfter), cmp.Compare(a.Name, b.Name))
 			})
 		}

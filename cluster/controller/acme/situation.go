@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/route"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // situation is the input of plan.
@@ -60,7 +61,7 @@ func (m *manager) read(r store.Reader, now time.Time) situation {
 	if s.active && m.accountKey(s.account) == nil {
 		s.account.Location = ""
 	}
-	s.orders = slices.SortedFunc(state.ACMEOrders.All(r), func(a, b state.ACMEOrder) int { return a.Time.Compare(b.Time) })
+	s.orders = sorting.Sorted(state.ACMEOrders.All(r), func(a, b state.ACMEOrder) int { return a.Time.Compare(b.Time) })
 	for row := range state.HostCertificates.All(r) {
 		c := certificate{HostCertificate: row}
 		if _, wanted := s.wants[c.Name]; wanted && c.Chain != "" {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Limits on concurrent orders. A tenant whose orders hang holds few of the slots.
@@ -33,7 +34,7 @@ type candidate struct {
 // dispatch starts the orders that the budgets allow: renewals first, then round-robin among
 // tenants. The others get an estimated start time.
 func (p *planner) dispatch(ready []candidate) {
-	slices.SortFunc(ready, func(a, b candidate) int {
+	sorting.Sort(ready, func(a, b candidate) int {
 		return cmp.Or(trueFirst(a.first, b.first), cmp.Compare(a.backoff.Failures, b.backoff.Failures),
 			a.row.NotAfter.Compare(b.row.NotAfter), a.row.Created.Compare(b.row.Created), cmp.Compare(a.row.Name, b.row.Name))
 	})
@@ -49,7 +50,7 @@ func (p *planner) dispatch(ready []candidate) {
 			places[q]++
 		}
 	}
-	slices.SortStableFunc(ready, func(a, b candidate) int {
+	sorting.SortStable(ready, func(a, b candidate) int {
 		return cmp.Or(trueFirst(a.first, b.first), cmp.Compare(a.place, b.place), p.ledger.served[a.row.Tenant].Compare(p.ledger.served[b.row.Tenant]))
 	})
 

@@ -81,7 +81,7 @@ func Undelete(tx store.Tx, b *cluster.Backup) error {
 	r, err := state.Repositories.Get(tx, b.Repository)
 	switch {
 	case err != nil, r.State == cluster.CopyDeleting:
-		return state.NoSuch(state.DeletedBackups.Word(), b.Name)
+		return state.NoSuch(state.DeletedBackups.Any.Word(), b.Name)
 	case b.State != cluster.CopyDeleted:
 		return state.Conflictf("backup %s is already being erased; `ciao list backups --deleted` shows the others", b.Name)
 	}
@@ -105,7 +105,7 @@ const deletedQuotas = "stored_deleted_backups and stored_deleted_backups_mib"
 
 func roomForDeleted(r store.Reader, b cluster.Backup) bool {
 	return b.Managed || !slices.ContainsFunc(state.Allowances(r, b.Tenant), func(a state.Allowance) bool {
-		return a.Word == state.DeletedBackups.Word() && !a.Limit.Allows(a.Used+1)
+		return a.Word == state.DeletedBackups.Any.Word() && !a.Limit.Allows(a.Used+1)
 	})
 }
 

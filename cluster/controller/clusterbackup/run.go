@@ -180,7 +180,7 @@ func (j *job) backUpTenants(ctx context.Context) (missed []string, err error) {
 		children[child.Tenant] = child.ID
 	}
 	for tenant := range state.Tenants.All(view) {
-		if children[tenant.ID] != "" || state.Instances.Stored(view, tenant.ID).Rows+state.Volumes.Stored(view, tenant.ID).Rows == 0 {
+		if children[tenant.ID] != "" || state.Instances.Any.Stored(view, tenant.ID).Rows+state.Volumes.Any.Stored(view, tenant.ID).Rows == 0 {
 			continue
 		}
 		if err := j.note(ctx, cluster.CopyProgress{Step: "creating the repository of tenant " + tenant.Name}); err != nil {

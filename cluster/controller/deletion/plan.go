@@ -103,7 +103,7 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 		limits[a.Name] = a.Limit
 	}
 	sorting.Sort(all, newestFirst)
-	used := state.Deletions.Stored(r, id)
+	used := state.Deletions.Any.Stored(r, id)
 	var superseded, purgeable []cluster.Deletion
 	var dataMiB, awaitedMiB int64
 	for n, d := range all {

@@ -76,7 +76,7 @@ var errClosed = fmt.Errorf("controller: %w: the store has closed", cluster.ErrUn
 
 func names(tables []store.AnyTable) (names []string) {
 	for _, table := range tables {
-		names = append(names, table.Name())
+		names = append(names, table.Untyped().Name())
 	}
 	return names
 }

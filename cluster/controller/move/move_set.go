@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Limits of one move. The commit writes all moved rows, and a few others, in one transaction.
@@ -73,7 +74,7 @@ func gather(r store.Reader, subject, move string) (moveSet, error) {
 
 func sortByID[T any](table *state.Owned[T], lists ...[]T) {
 	for _, rows := range lists {
-		slices.SortFunc(rows, func(a, b T) int { return cmp.Compare(table.Meta(a).ID, table.Meta(b).ID) })
+		sorting.Sort(rows, func(a, b T) int { return cmp.Compare(table.Meta(a).ID, table.Meta(b).ID) })
 	}
 }
 
@@ -309,7 +310,7 @@ func (g *closure) addSnapshots(move string, bytes int) {
 			}
 		}
 	}
-	slices.SortFunc(found, func(a, b cluster.Snapshot) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
+	sorting.Sort(found, func(a, b cluster.Snapshot) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
 	for k, s := range found {
 		if bytes += jsonBytes(s); k == maxSnapshots || g.rows() == maxRows || bytes > maxBytes {
 			g.staying = len(found) - k

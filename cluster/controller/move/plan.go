@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 const (
@@ -65,7 +66,7 @@ func queueOf(m cluster.Move) queue { return queue{m.From, m.Converts()} }
 // admit returns the unfinished moves that get a worker: all that have begun, and the oldest others
 // for which their source has a slot. It sorts moves.
 func admit(moves []cluster.Move) (admitted []cluster.Move) {
-	slices.SortFunc(moves, func(a, b cluster.Move) int {
+	sorting.Sort(moves, func(a, b cluster.Move) int {
 		return cmp.Or(cmp.Compare(min(b.Attempts, 1), min(a.Attempts, 1)), a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	})
 	sending := map[queue]int{}
@@ -94,7 +95,7 @@ func retries(m cluster.Move) bool {
 // expired returns the ids of the finished moves to remove, and when to ask again. The failed moves
 // of an evacuation stay while it lasts, because it lists them. It sorts finished.
 func expired(finished []cluster.Move, evacuated func(node string) bool, now time.Time) (ids []string, due time.Time) {
-	slices.SortFunc(finished, func(a, b cluster.Move) int { return b.Finished.Compare(a.Finished) })
+	sorting.Sort(finished, func(a, b cluster.Move) int { return b.Finished.Compare(a.Finished) })
 	for k, m := range finished {
 		until := m.Finished.Add(keepFinished)
 		switch {

@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/internal/redact"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // The status is sampled once per period. While no entry is about to be announced, a large cluster
@@ -147,7 +148,7 @@ func (t *term) compose(r store.Reader, c cluster.Channel, o *observer, news chan
 		*list = append(*list, notice)
 	}
 	describe := func(list *[]cluster.Notice, tracks []*track) {
-		slices.SortStableFunc(tracks, func(a, b *track) int { return b.Rank() - a.Rank() })
+		sorting.SortStable(tracks, func(a, b *track) int { return b.Rank() - a.Rank() })
 		for _, e := range tracks {
 			concern := *e.Concern
 			concern.Summary, concern.Detail = clip.Bytes(concern.Summary, maxText, "…"), clip.Bytes(redact.Text(concern.Detail), maxText, "…")

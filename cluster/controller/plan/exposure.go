@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // exposure describes who can reach a tenant's services and jobs. A plan compares the whole tenant
@@ -49,7 +50,7 @@ func exposureOf(r store.Reader, tenant string) exposure {
 			e.routes = append(e.routes, exposedRoute{one, s.Name, one.Redirect == "" && publishes(spec, one.Port)})
 		}
 	}
-	slices.SortFunc(e.routes, func(a, b exposedRoute) int {
+	sorting.Sort(e.routes, func(a, b exposedRoute) int {
 		return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a.service, b.service))
 	})
 	return e

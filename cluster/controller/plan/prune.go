@@ -54,7 +54,7 @@ func (p planning) prune() {
 			p.remove(jobStep(j), state.Instances.By(p.Tx, state.ByJob, j.ID))
 		}
 	}
-	names := slices.SortedFunc(maps.Keys(dependencies), func(a, b string) int { return cmp.Compare(b, a) })
+	names := sorting.Sorted(maps.Keys(dependencies), func(a, b string) int { return cmp.Compare(b, a) })
 	order, _ := cluster.StartOrder(names, func(name string) []cluster.Dependency { return dependencies[name] })
 	turn := map[string]int{}
 	for n, name := range order {

@@ -96,9 +96,9 @@ func resolve[T any](r store.Reader, noun *state.Owned[T], tenant, ref string, on
 	}
 	name := noun.Meta(old).Name
 	if only.New && !deleting(old) {
-		return "", state.Final(cluster.NameTaken(noun.Word(), name, "choose another, or change it with `"+command+"`"))
+		return "", state.Final(cluster.NameTaken(noun.Any.Word(), name, "choose another, or change it with `"+command+"`"))
 	}
-	return name, controller.CheckMatch(noun.Word(), ref, old, only.Match)
+	return name, controller.CheckMatch(noun.Any.Word(), ref, old, only.Match)
 }
 
 func (p Planner) putService(tx store.Tx, wanted Service) (_ service.Result, err error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/securitygroup"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // PutSecurityGroup creates a security group or makes it match, and returns warnings about it. The
@@ -30,7 +31,7 @@ func (p Planner) PutSecurityGroup(ctx context.Context, wanted cluster.SecurityGr
 }
 
 func securityGroupStep(g cluster.SecurityGroup) Step {
-	step := Step{Kind: state.SecurityGroups.Kind(), Name: g.Name, Project: g.Project}
+	step := Step{Kind: state.SecurityGroups.Any.Kind(), Name: g.Name, Project: g.Project}
 	if g.ID != "" {
 		step.Tag = controller.TagOf(g)
 	}
@@ -63,7 +64,7 @@ func (p planning) concludeSecurityGroups() {
 		left := slices.DeleteFunc(slices.Collect(state.SecurityGroups.By(p.Tx, state.ByTenant, p.tenant)), func(g cluster.SecurityGroup) bool {
 			return g.Project != r.Prune || slices.Contains(listed, g.Name)
 		})
-		slices.SortFunc(left, func(a, b cluster.SecurityGroup) int { return strings.Compare(a.Name, b.Name) })
+		sorting.Sort(left, func(a, b cluster.SecurityGroup) int { return strings.Compare(a.Name, b.Name) })
 		deleted, kept, err := securitygroup.Prune(p.Tx, left)
 		p.note(Refusal{List: RefusedPruning, Err: err})
 		for _, g := range deleted {

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -93,7 +94,7 @@ func (r *Reconciler) pathsOf(view store.Reader, n *network) *paths {
 		}
 	}
 	add(cluster.HardwareAddress(n.subnet.Gateway), n.cnci.Node)
-	slices.SortFunc(next.Neighbours, func(a, b payload.Neighbour) int { return cmp.Compare(a.MAC, b.MAC) })
+	sorting.Sort(next.Neighbours, func(a, b payload.Neighbour) int { return cmp.Compare(a.MAC, b.MAC) })
 	n.paths.advance(next)
 	return &n.paths
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/route"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // routedPorts has the ports of a service's routes in each revision that it keeps. The current
@@ -37,7 +38,7 @@ func routedPortsOf(s *cluster.Service, neighbours map[string]*cluster.Service) (
 	if len(s.Spec.Routes)+len(asked) == 0 {
 		return nil
 	}
-	slices.SortFunc(asked, func(a, b payload.RoutedPort) int { return a.Port - b.Port })
+	sorting.Sort(asked, func(a, b payload.RoutedPort) int { return a.Port - b.Port })
 	for _, revision := range s.Kept() {
 		var ports []payload.RoutedPort
 		add := func(next payload.RoutedPort) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/balance"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // balancer is what a subnet's CNCI must know of services.
@@ -114,7 +115,7 @@ func (b *balancer) list() []payload.Service {
 		slices.SortFunc(s.Unready, netip.Addr.Compare)
 		services[id] = s
 	}
-	return slices.SortedFunc(maps.Values(services), func(a, b payload.Service) int { return a.Address.Compare(b.Address) })
+	return sorting.Sorted(maps.Values(services), func(a, b payload.Service) int { return a.Address.Compare(b.Address) })
 }
 
 // tendDrains shortens the drains of instances that the serving CNCI has dropped. They linger for a

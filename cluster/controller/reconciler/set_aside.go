@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // assignFaults gives each standing fault to a node, and decides which of them fail over. Nothing
@@ -58,7 +59,7 @@ func (r *Reconciler) assignFaults(view store.Reader, standing map[faultKey]clust
 				f.Failover = now.UTC().Round(0)
 			}
 		}
-		slices.SortFunc(faults, worstFirst)
+		sorting.Sort(faults, worstFirst)
 		wanted[id] = faults[:min(len(faults), state.MaxFaults)]
 	}
 	return wanted

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // connectTime is how long a node may take to answer the leader before that is a problem.
@@ -52,7 +53,7 @@ func nodeStatuses(r store.Reader, settings cluster.Ingress, now time.Time) (all 
 		outdated := !slices.Contains(node.Features, cluster.FeatureRouteOptions)
 		all = append(all, NodeStatus{IngressNode: row, Hostname: cmp.Or(node.Hostname, id), Addresses: node.Underlay, Outdated: outdated})
 	}
-	slices.SortFunc(all, func(a, b NodeStatus) int { return cmp.Compare(a.Hostname, b.Hostname) })
+	sorting.Sort(all, func(a, b NodeStatus) int { return cmp.Compare(a.Hostname, b.Hostname) })
 	return all
 }
 

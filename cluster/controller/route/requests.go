@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // RequestSource writes a service's newest requests on one node, as JSON lines. It has a deadline.
@@ -44,7 +45,7 @@ func Requests(ctx context.Context, r store.Reader, source RequestSource, s clust
 	}
 	asking.Wait()
 	slices.Sort(missing)
-	slices.SortStableFunc(records, func(a, b cluster.RequestRecord) int { return a.Time.Compare(b.Time) })
+	sorting.SortStable(records, func(a, b cluster.RequestRecord) int { return a.Time.Compare(b.Time) })
 	return records[max(0, len(records)-lines):], missing
 }
 

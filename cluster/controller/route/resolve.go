@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Settings returns the configuration of the ingress, which is zero until an operator enables it.
@@ -66,7 +67,7 @@ func (r Resolved) CertificateName() string {
 // Of two services with the same host and path, the older one gets it. It does not consider whether
 // the ingress is enabled.
 func Resolve(r store.Reader, host string) (all []Resolved) {
-	services := slices.SortedFunc(state.Services.By(r, state.ByHost, host), func(a, b cluster.Service) int {
+	services := sorting.Sorted(state.Services.By(r, state.ByHost, host), func(a, b cluster.Service) int {
 		return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	})
 	type choice struct{ certificate, former string }
@@ -100,7 +101,7 @@ func Resolve(r store.Reader, host string) (all []Resolved) {
 			all = append(all, resolved)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Resolved) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Path, b.Path)) })
+	sorting.SortStable(all, func(a, b Resolved) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Path, b.Path)) })
 	return all
 }
 

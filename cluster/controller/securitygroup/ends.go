@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/natural"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // An end of a connection is an instance, or an outside address.
@@ -57,7 +58,7 @@ func partyOfService(r store.Reader, s cluster.Service) party {
 	if p.ends == nil {
 		p.ends = []end{{name: s.Name, subnet: s.Subnet, groups: s.Current.Spec.SecurityGroups, service: s.ID}}
 	}
-	slices.SortFunc(p.ends, func(a, b end) int { return natural.Compare(a.name, b.name) })
+	sorting.Sort(p.ends, func(a, b end) int { return natural.Compare(a.name, b.name) })
 	return p
 }
 

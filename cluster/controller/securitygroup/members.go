@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/natural"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // members yields the instances of a group, including those that are still in batches.
@@ -54,7 +55,7 @@ func MemberNames(r store.Reader, g cluster.SecurityGroup, most int) (names []str
 	for i := range members(r, g) {
 		names = append(names, i.Name)
 	}
-	slices.SortFunc(names, natural.Compare)
+	sorting.Sort(names, natural.Compare)
 	return names[:min(len(names), most)]
 }
 

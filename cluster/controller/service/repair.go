@@ -1,11 +1,11 @@
 package service
 
 import (
-	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -83,7 +83,7 @@ func (p *planner) recovering(m *member) bool {
 
 // restartOne stops the unhealthy instance whose last restart is the longest ago.
 func (p *planner) restartOne(unhealthy []*member) {
-	slices.SortStableFunc(unhealthy, func(a, b *member) int { return a.Member.Retried.Compare(b.Member.Retried) })
+	sorting.SortStable(unhealthy, func(a, b *member) int { return a.Member.Retried.Compare(b.Member.Retried) })
 	for _, m := range unhealthy {
 		if n := p.retries(m); n > 0 && !p.reached(m.Member.Retried.Add(wait.Backoff(firstPause, longestUnready, n))) || !p.edit(m) {
 			continue

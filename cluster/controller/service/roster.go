@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // roster is a service with its instances.
@@ -30,7 +31,7 @@ func newRoster(service cluster.Service, members []member) *roster {
 		m.away = m.away || m.stranded && m.lostTo(&r.service)
 		r.members, r.byNumber[m.Number] = append(r.members, m), m
 	}
-	slices.SortFunc(r.members, func(a, b *member) int { return a.Number - b.Number })
+	sorting.Sort(r.members, func(a, b *member) int { return a.Number - b.Number })
 	return r
 }
 
@@ -145,7 +146,7 @@ func (r *roster) order(numbers []int, worth func(*member) int, tie func(a, b *me
 			members = append(members, r.byNumber[number])
 		}
 	}
-	slices.SortStableFunc(members, func(a, b *member) int { return cmp.Or(worth(a)-worth(b), tie(a, b)) })
+	sorting.SortStable(members, func(a, b *member) int { return cmp.Or(worth(a)-worth(b), tie(a, b)) })
 	neighbours, onNode := map[*member]int{}, map[string]int{} // those of its node that stay longer
 	for _, m := range slices.Backward(members) {
 		if worth(m) != irreplaceable {
@@ -153,7 +154,7 @@ func (r *roster) order(numbers []int, worth func(*member) int, tie func(a, b *me
 		}
 		onNode[m.Node]++
 	}
-	slices.SortStableFunc(members, func(a, b *member) int { return cmp.Or(worth(a)-worth(b), neighbours[b]-neighbours[a]) })
+	sorting.SortStable(members, func(a, b *member) int { return cmp.Or(worth(a)-worth(b), neighbours[b]-neighbours[a]) })
 	for _, m := range members {
 		sorted = append(sorted, m.Number)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // pending returns, in update order, the instances that must leave their node and, unless the update
@@ -16,7 +17,7 @@ import (
 func (p *planner) pending() []*member {
 	halted := p.halted()
 	members := slices.DeleteFunc(p.staying(), func(m *member) bool { return m.stopped() || !m.evacuating && (halted || !m.outdated()) })
-	slices.SortFunc(members, func(a, b *member) int {
+	sorting.Sort(members, func(a, b *member) int {
 		return cmp.Or(first(!a.good(), !b.good()), first(a.evacuating, b.evacuating), first(a.onTrial(), b.onTrial()), b.Number-a.Number)
 	})
 	return members

@@ -229,11 +229,11 @@ func (t Template) createBatch(tx store.Tx, batch cluster.Batch) error {
 		return err
 	}
 	tenant := batch.Template.Tenant
-	instances, volumes := Instances.Stored(tx, tenant), Volumes.Stored(tx, tenant)
+	instances, volumes := Instances.Any.Stored(tx, tenant), Volumes.Any.Stored(tx, tenant)
 	if err := Batches.Create(tx, batch); err != nil || t.original != nil {
 		return err
 	}
-	return cmp.Or(Instances.checkGrowth(tx, tenant, instances), Volumes.checkGrowth(tx, tenant, volumes))
+	return cmp.Or(Instances.Any.checkGrowth(tx, tenant, instances), Volumes.Any.checkGrowth(tx, tenant, volumes))
 }
 
 func (t Template) event(batch cluster.Batch, workload string) cluster.Event {

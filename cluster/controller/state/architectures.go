@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // NodeArchitecture returns a node's architecture; empty if it has not reported yet. It costs a
@@ -28,7 +29,7 @@ func Architectures(r store.Reader, accept func(cluster.Node) bool) []cluster.Arc
 			counts[n.Architecture.OrDefault()]++
 		}
 	}
-	return slices.SortedFunc(maps.Keys(counts), func(a, b cluster.Architecture) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
+	return sorting.Sorted(maps.Keys(counts), func(a, b cluster.Architecture) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
 }
 
 func computes(n cluster.Node) bool {

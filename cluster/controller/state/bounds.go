@@ -38,15 +38,15 @@ type Allowance struct {
 // Allowances lists the bounds of all nouns for a tenant, by name.
 func Allowances(r store.Reader, tenant string) []Allowance {
 	row, _ := Usages.Get(r, tenant) // without one, the defaults apply
-	return listAllowances(row, func(noun AnyOwned) store.Tally { return noun.Stored(r, tenant) })
+	return listAllowances(row, func(noun *AnyOwned) store.Tally { return noun.Stored(r, tenant) })
 }
 
 // DefaultAllowances lists the bounds of all nouns for a new tenant, by name.
 func DefaultAllowances() []Allowance {
-	return listAllowances(UsageRow{}, func(AnyOwned) store.Tally { return store.Tally{} })
+	return listAllowances(UsageRow{}, func(*AnyOwned) store.Tally { return store.Tally{} })
 }
 
-func listAllowances(row UsageRow, used func(AnyOwned) store.Tally) (all []Allowance) {
+func listAllowances(row UsageRow, used func(*AnyOwned) store.Tally) (all []Allowance) {
 	for _, noun := range nouns {
 		rows, size := noun.allowances(row, used(noun))
 		all = append(all, rows, size)
@@ -55,16 +55,16 @@ func listAllowances(row UsageRow, used func(AnyOwned) store.Tally) (all []Allowa
 	return all
 }
 
-func (o *Owned[T]) allowances(row UsageRow, used store.Tally) (rows, size Allowance) {
+func (o *AnyOwned) allowances(row UsageRow, used store.Tally) (rows, size Allowance) {
 	one := func(name string, standard, used int64) Allowance {
 		limit, changed := row.Bounds[name]
 		if !changed {
 			limit = cluster.Limit(standard)
 		}
-		return Allowance{Name: name, Word: o.noun.Word, Default: cluster.Limit(standard), Limit: limit, Used: used}
+		return Allowance{Name: name, Word: o.word, Default: cluster.Limit(standard), Limit: limit, Used: used}
 	}
-	name := "stored_" + strings.ReplaceAll(o.noun.Table, "-", "_")
-	return one(name, o.noun.Bound.Rows, used.Rows), one(name+"_mib", o.noun.Bound.Bytes>>20, (used.Bytes+1<<20-1)>>20)
+	name := "stored_" + strings.ReplaceAll(o.rows.Name(), "-", "_")
+	return one(name, o.bound.Rows, used.Rows), one(name+"_mib", o.bound.Bytes>>20, (used.Bytes+1<<20-1)>>20)
 }
 
 // SetAllowances changes bounds of a tenant, by the names of [Allowances].
@@ -86,10 +86,10 @@ func (u UsageRow) with(limits map[string]cluster.Limit) UsageRow {
 }
 
 // Stored is what a tenant stores of the noun. It reads running totals, not rows.
-func (o *Owned[T]) Stored(r store.Reader, tenant string) store.Tally {
-	used := o.Tally(r, ByTenant, tenant)
-	if o.noun.Reserved != nil {
-		used = used.Plus(o.noun.Reserved(r, tenant))
+func (o *AnyOwned) Stored(r store.Reader, tenant string) store.Tally {
+	used := o.rows.Tally(r, ByTenant, tenant)
+	if o.reserved != nil {
+		used = used.Plus(o.reserved(r, tenant))
 	}
 	return used
 }
@@ -97,7 +97,7 @@ func (o *Owned[T]) Stored(r store.Reader, tenant string) store.Tally {
 // checkGrowth refuses a transaction in which a tenant has grown beyond its bound; before is what it
 // stored at first. A tenant that is above the bound already may still keep, change and delete what
 // it has. The transaction must write the tenant's usage row.
-func (o *Owned[T]) checkGrowth(tx store.Tx, tenant string, before store.Tally) error {
+func (o *AnyOwned) checkGrowth(tx store.Tx, tenant string, before store.Tally) error {
 	row, err := Usages.Get(tx, tenant)
 	if err != nil {
 		return NoSuch("tenant", tenant)
@@ -120,7 +120,7 @@ func (a Allowance) refuse(format string, args ...any) error {
 // raiseBounds is the migration for stores that had no bounds. A tenant that uses more than half of
 // a default gets twice what it uses, so that it can still replace and add to what it has.
 func raiseBounds(_ context.Context, stored *store.RawTables) error {
-	used := map[AnyOwned]map[string]store.Tally{}
+	used := map[*AnyOwned]map[string]store.Tally{}
 	for _, noun := range nouns {
 		used[noun] = noun.storedIn(stored)
 	}
@@ -130,7 +130,7 @@ func raiseBounds(_ context.Context, stored *store.RawTables) error {
 			return fmt.Errorf("usage of tenant %s: %w", tenant, err)
 		}
 		raised := map[string]cluster.Limit{}
-		for _, a := range listAllowances(row, func(noun AnyOwned) store.Tally { return used[noun][tenant] }) {
+		for _, a := range listAllowances(row, func(noun *AnyOwned) store.Tally { return used[noun][tenant] }) {
 			if a.Used > 1 && !a.Limit.Allows(2*a.Used) { // 1 MiB is any size, rounded up
 				raised[a.Name] = cluster.Limit(2 * a.Used)
 			}
@@ -148,13 +148,12 @@ func raiseBounds(_ context.Context, stored *store.RawTables) error {
 }
 
 // storedIn totals the rows of a migration by tenant. Opening the store reports unreadable ones.
-func (o *Owned[T]) storedIn(stored *store.RawTables) map[string]store.Tally {
+func (o *AnyOwned) storedIn(stored *store.RawTables) map[string]store.Tally {
 	used := map[string]store.Tally{}
-	for _, text := range stored.All(o.noun.Table) {
-		var row T
-		if json.Unmarshal(text, &row) == nil {
-			tenant := o.Meta(row).Tenant
-			used[tenant] = used[tenant].Plus(o.noun.weigh(row, int64(len(text))))
+	for _, text := range stored.All(o.rows.Name()) {
+		if row, err := o.rows.Decode(text); err == nil {
+			tenant := o.meta(row).Tenant
+			used[tenant] = used[tenant].Plus(o.weigh(row, int64(len(text))))
 		}
 	}
 	return used

@@ -105,6 +105,15 @@ var Repositories = own(Noun[cluster.Repository]{
 	Shared:  true,
 })
 
+var backupBound = Bound{Rows: 20_000, Bytes: 64 << 20}
+
+var backupIndexes = []store.Index[cluster.Backup]{
+	{Name: ByLineage, Keys: backupLineages},
+	index(ByRepository, func(b cluster.Backup) string { return b.Repository }),
+	index(ByState, func(b cluster.Backup) string { return string(b.State) }),
+	subjectIndex(func(b cluster.Backup) cluster.Subject { return b.Subject }),
+}
+
 // Backups are an index of the manifests in the repositories.
 var Backups = own(Noun[cluster.Backup]{
 	Table: "backups",
@@ -113,14 +122,9 @@ var Backups = own(Noun[cluster.Backup]{
 		// A tenant that undeletes one of the cluster's backups is charged for the row.
 		return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name, Managed: b.Managed && b.Undeleted.IsZero()}
 	},
-	Bound:   Bound{Rows: 20_000, Bytes: 64 << 20},
+	Bound:   backupBound,
 	Cascade: DeleteWithTenant,
-	Indexes: []store.Index[cluster.Backup]{
-		{Name: ByLineage, Keys: backupLineages},
-		index(ByRepository, func(b cluster.Backup) string { return b.Repository }),
-		index(ByState, func(b cluster.Backup) string { return string(b.State) }),
-		subjectIndex(func(b cluster.Backup) cluster.Subject { return b.Subject }),
-	},
+	Indexes: backupIndexes,
 })
 
 // DeletedBackups have left Backups, and are still in their repositories.
@@ -130,7 +134,7 @@ var DeletedBackups = own(Noun[cluster.Backup]{
 	Meta: func(b cluster.Backup) Meta {
 		return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name, Managed: b.Managed}
 	},
-	Bound:   Backups.noun.Bound,
+	Bound:   backupBound,
 	Cascade: DeleteWithTenant,
-	Indexes: Backups.noun.Indexes,
+	Indexes: backupIndexes,
 })

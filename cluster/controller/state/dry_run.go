@@ -19,26 +19,26 @@ type DryRun struct {
 // Admit returns the error that [Admit] would, after the earlier requests.
 func (d *DryRun) Admit(t Template) error {
 	tenant := t.Instance.Tenant
-	instances, volumes := Instances.Stored(d.Tx, tenant), Volumes.Stored(d.Tx, tenant)
+	instances, volumes := Instances.Any.Stored(d.Tx, tenant), Volumes.Any.Stored(d.Tx, tenant)
 	batch, err := Admit(d.Tx, t)
 	if err != nil {
 		return err
 	}
 	err = cmp.Or(
-		Instances.reserving(d.instances).checkGrowth(d.Tx, tenant, instances.Plus(d.instances)),
-		Volumes.reserving(d.volumes).checkGrowth(d.Tx, tenant, volumes.Plus(d.volumes)))
+		Instances.Any.reserving(d.instances).checkGrowth(d.Tx, tenant, instances.Plus(d.instances)),
+		Volumes.Any.reserving(d.volumes).checkGrowth(d.Tx, tenant, volumes.Plus(d.volumes)))
 	if err != nil || slices.ContainsFunc(batch.Template.Spec.Ports, cluster.PortSpec.Named) {
 		return err // a batch with named ports must stay to hold them
 	}
-	d.instances = d.instances.Plus(growth(instances, Instances.Stored(d.Tx, tenant)))
-	d.volumes = d.volumes.Plus(growth(volumes, Volumes.Stored(d.Tx, tenant)))
+	d.instances = d.instances.Plus(growth(instances, Instances.Any.Stored(d.Tx, tenant)))
+	d.volumes = d.volumes.Plus(growth(volumes, Volumes.Any.Stored(d.Tx, tenant)))
 	return Batches.Delete(d.Tx, batch.ID)
 }
 
 // reserving returns a copy of the noun of which every tenant holds that much more.
-func (o *Owned[T]) reserving(more store.Tally) *Owned[T] {
+func (o *AnyOwned) reserving(more store.Tally) *AnyOwned {
 	copied := *o
-	copied.noun.Reserved = func(r store.Reader, tenant string) store.Tally { return o.noun.Reserved(r, tenant).Plus(more) }
+	copied.reserved = func(r store.Reader, tenant string) store.Tally { return o.reserved(r, tenant).Plus(more) }
 	return &copied
 }
 

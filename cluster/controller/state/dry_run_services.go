@@ -48,7 +48,7 @@ func (d *DryRun) CheckRecreation(site Site, service cluster.Service) error {
 	for i := range Instances.By(d.Tx, ByService, service.ID) {
 		for v := range Volumes.By(d.Tx, ByInstance, i.ID) {
 			if v.Ephemeral {
-				asked.Volumes, asked.DiskMiB = asked.Volumes+1, asked.DiskMiB+Volumes.usage(v).DiskMiB
+				asked.Volumes, asked.DiskMiB = asked.Volumes+1, asked.DiskMiB+Volumes.Any.usageOf(&v).DiskMiB
 			}
 		}
 	}

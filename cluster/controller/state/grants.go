@@ -31,7 +31,7 @@ func GrantNamed(r store.Reader, tenant, name string) (cluster.Grant, bool) {
 
 // HasGrants reports whether a tenant has any.
 func HasGrants(r store.Reader, tenant string) bool {
-	return Grants.Len(r) > 0 && Grants.Stored(r, tenant).Rows > 0
+	return Grants.Len(r) > 0 && Grants.Any.Stored(r, tenant).Rows > 0
 }
 
 // NodesOfGrant returns a grant's nodes without the deleted ones. Those stay in its row until it is

@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // IngressPortsOf returns the ports that a service publishes on the ingress nodes.
@@ -122,6 +123,6 @@ func LocateIngressPorts(r store.Reader, s cluster.Service) (open []IngressEndpoi
 			}
 		}
 	}
-	slices.SortStableFunc(open, func(a, b IngressEndpoint) int { return a.Address.Compare(b.Address) })
+	sorting.SortStable(open, func(a, b IngressEndpoint) int { return a.Address.Compare(b.Address) })
 	return open, problem
 }

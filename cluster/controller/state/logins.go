@@ -16,7 +16,7 @@ var Logins = own(Noun[cluster.RegistryLogin]{
 
 // LoginOf returns the login with which an instance's image is pulled, if its tenant has one.
 func LoginOf(r store.Reader, i cluster.Instance) (cluster.RegistryLogin, bool) {
-	if Logins.Stored(r, i.Tenant).Rows == 0 { // first, because parsing a reference is slow
+	if Logins.Any.Stored(r, i.Tenant).Rows == 0 { // first, because parsing a reference is slow
 		return cluster.RegistryLogin{}, false
 	}
 	if registry := i.Registry(); registry != "" {

@@ -12,7 +12,7 @@ import (
 // keepWaiting is the migration for stores in which any volume made on_lost default to wait. It
 // stores wait where the default has changed, because a user's explicit wait was not always stored.
 func keepWaiting(_ context.Context, stored *store.RawTables) error {
-	table := Services.noun.Table
+	table := Services.Name()
 	for key, text := range stored.All(table) {
 		var s cluster.Service
 		if err := json.Unmarshal(text, &s); err != nil {

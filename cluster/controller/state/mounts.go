@@ -5,6 +5,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Mount is a volume at one place in one instance. Volume.Place may be another instance's.
@@ -20,7 +21,7 @@ func MountsOf(r store.Reader, instance string) (mounts []Mount) {
 			mounts = append(mounts, Mount{v, place})
 		}
 	}
-	slices.SortFunc(mounts, func(a, b Mount) int { return a.Place.Number - b.Place.Number })
+	sorting.Sort(mounts, func(a, b Mount) int { return a.Place.Number - b.Place.Number })
 	return mounts
 }
 

@@ -3,7 +3,6 @@ package state
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -88,11 +87,11 @@ func TestRowsOfTenantsAreNouns(t *testing.T) {
 		HostCertificates.Name(): "package acme bounds and removes them",
 	}
 	for _, table := range Schema().Tables {
-		row := reflect.ValueOf(table).MethodByName("Get").Type().Out(0)
+		row := table.Untyped().RowType()
 		_, owned := row.FieldByName("Tenant")
-		noun := slices.ContainsFunc(Nouns(), func(n AnyOwned) bool { return n.Name() == table.Name() })
-		if owned && !noun && exceptions[table.Name()] == "" {
-			t.Errorf("table %s has rows of tenants: declare it with own", table.Name())
+		noun := slices.ContainsFunc(Nouns(), func(n *AnyOwned) bool { return n.Untyped().Name() == table.Untyped().Name() })
+		if owned && !noun && exceptions[table.Untyped().Name()] == "" {
+			t.Errorf("table %s has rows of tenants: declare it with own", table.Untyped().Name())
 		}
 	}
 }
@@ -117,7 +116,7 @@ func TestBoundInBytesRefusesOnlyGrowth(t *testing.T) {
 	older := []cluster.Workload{sizedWorkload(f.red.ID, size), sizedWorkload(f.red.ID, size)}
 	for _, w := range older {
 		f.must(func(tx store.Tx) error {
-			return errors.Join(ClaimName(tx, Workloads.Claim(w.Tenant, w.Name), w.ID, "workload", w.Name), Workloads.Put(tx, w))
+			return errors.Join(ClaimName(tx, Workloads.Any.Claim(w.Tenant, w.Name), w.ID, "workload", w.Name), Workloads.Put(tx, w))
 		})
 	}
 	w := kept[0]

@@ -43,7 +43,7 @@ func CheckSecurityGroups(r store.Reader, tenant string, names []string) error {
 
 // hasGroupMembers reports whether an instance of a subnet is in a security group.
 func hasGroupMembers(r store.Reader, tenant, subnet string) bool {
-	if SecurityGroups.Stored(r, tenant).Rows == 0 {
+	if SecurityGroups.Any.Stored(r, tenant).Rows == 0 {
 		return false
 	}
 	for i := range Instances.By(r, bySubnet, subnet) {

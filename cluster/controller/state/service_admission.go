@@ -102,7 +102,7 @@ func (s Site) demandOf(r store.Reader, service cluster.Service, numbers []int) (
 	asked = quota.Sub(asked, service.Reserved())
 	for i := range Instances.By(r, ByService, service.ID) {
 		if !i.Member.Kept {
-			asked = quota.Sub(asked, Instances.usage(i))
+			asked = quota.Sub(asked, Instances.Any.usageOf(&i))
 		}
 	}
 	return asked, nil
@@ -155,7 +155,7 @@ func (s Site) CheckSuccessor(r store.Reader, overcommit cluster.Overcommit, serv
 	row, _ := Usages.Get(r, tenant.ID)
 	for v := range Volumes.By(r, ByInstance, old.ID) {
 		if v.Ephemeral {
-			row.Usage = quota.Sub(row.Usage, Volumes.usage(v))
+			row.Usage = quota.Sub(row.Usage, Volumes.Any.usageOf(&v))
 		}
 	}
 	next := t.Instance

@@ -344,7 +344,7 @@ func namesVolumes(spec cluster.WorkloadSpec) bool {
 // against the operations of a transaction, of which a volume's users could take all.
 func peek[T any](r store.Reader, rows *Owned[T], id string) (none T) {
 	for row := range rows.Backward(r, id+"\x00") {
-		if rows.noun.Meta(row).ID == id {
+		if rows.Meta(row).ID == id {
 			return row
 		}
 		break

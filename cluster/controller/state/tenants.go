@@ -46,24 +46,24 @@ func DeleteTenant(tx store.Tx, tenant cluster.Tenant) (more bool, err error) {
 		Tenants.Delete(tx, tenant.ID))
 }
 
-func (o *Owned[T]) blocks(r store.Reader, tenant cluster.Tenant) error {
+func (o *AnyOwned) blocks(r store.Reader, tenant cluster.Tenant) error {
 	stored := o.Stored(r, tenant.ID).Rows
-	if o.noun.Cascade != BlockTenant || stored == 0 {
+	if o.cascade != BlockTenant || stored == 0 {
 		return nil
 	}
 	return fmt.Errorf("tenant %s: %w: it has %d %s; delete them first and wait until they are gone",
-		tenant.Name, cluster.ErrConflict, stored, cluster.Plural(o.noun.Word))
+		tenant.Name, cluster.ErrConflict, stored, cluster.Plural(o.word))
 }
 
-func (o *Owned[T]) removeSome(tx store.Tx, tenant string, most int) (removed int, err error) {
-	if o.noun.Cascade != DeleteWithTenant {
+func (o *AnyOwned) removeSome(tx store.Tx, tenant string, most int) (removed int, err error) {
+	if o.cascade != DeleteWithTenant {
 		return 0, nil
 	}
-	for row := range o.By(tx, ByTenant, tenant) {
-		if o.noun.Disown != nil {
-			err = o.Put(tx, o.noun.Disown(row))
+	for row := range o.rows.By(tx, ByTenant, tenant) {
+		if o.disown != nil {
+			err = o.rows.Put(tx, o.disown(row))
 		} else {
-			err = o.Remove(tx, row)
+			err = o.remove(tx, row)
 		}
 		if err != nil {
 			return 0, err

@@ -70,7 +70,7 @@ func largest(r store.Reader) (name string) {
 	for tenant := range state.Tenants.All(r) {
 		var size int64
 		for _, noun := range state.Nouns() {
-			if noun.Name() != state.Images.Name() { // their contents are kept elsewhere
+			if noun.Untyped().Name() != state.Images.Name() { // their contents are kept elsewhere
 				size += noun.Stored(r, tenant.ID).Bytes
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // MinPassword is the least number of characters, as NIST SP 800-63B-4 requires of a password that
@@ -47,7 +48,7 @@ func trivial(text string) bool {
 func mostlyName(password, login string) bool {
 	const minRest = 8 // characters
 	words := strings.FieldsFunc(login, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-	slices.SortFunc(words, func(a, b string) int { return len(b) - len(a) }) // one may contain another
+	sorting.Sort(words, func(a, b string) int { return len(b) - len(a) }) // one may contain another
 	rest := password
 	for _, word := range words {
 		rest = strings.ReplaceAll(rest, word, "")

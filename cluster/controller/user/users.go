@@ -73,7 +73,7 @@ func tenantNamed(r store.Reader, name string) (string, bool) {
 
 // named returns the user with a name among those of a tenant, or of the cluster.
 func named(r store.Reader, tenant, name string) (state.User, bool) {
-	claim, err := state.Claims.Get(r, state.Users.Claim(tenant, name))
+	claim, err := state.Claims.Get(r, state.Users.Any.Claim(tenant, name))
 	if err != nil {
 		return state.User{}, false
 	}

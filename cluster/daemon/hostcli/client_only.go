@@ -5,4 +5,4 @@ package hostcli
 import "github.com/ciaocloud/ciao/cluster/cli/host"
 
 // Commands is a stub for client-only builds.
-type Commands = host.ClientOnly
+type Commands struct{ host.ClientOnly }

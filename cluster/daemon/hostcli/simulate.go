@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -16,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/simulation"
 	"github.com/ciaocloud/ciao/internal/idleheap"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -115,7 +115,7 @@ var simulationColumns = terminal.Columns("active, failed, refused, nodes connect
 
 // counts lists numbers by name, largest first.
 func counts(numbers map[string]uint64) string {
-	names := slices.SortedFunc(maps.Keys(numbers), func(a, b string) int {
+	names := sorting.Sorted(maps.Keys(numbers), func(a, b string) int {
 		return cmp.Or(cmp.Compare(numbers[b], numbers[a]), strings.Compare(a, b))
 	})
 	for i, name := range names {

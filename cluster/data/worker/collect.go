@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // CacheArea is the area for restic's caches.
@@ -137,7 +138,7 @@ func (w *Worker) forgetRestored() error {
 			written[id] = info.ModTime()
 		}
 	}
-	slices.SortFunc(ids, func(a, b string) int { return written[b].Compare(written[a]) })
+	sorting.Sort(ids, func(a, b string) int { return written[b].Compare(written[a]) })
 	for _, id := range ids[maxRestored:] {
 		err = errors.Join(err, os.Remove(filepath.Join(area, id)))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -164,7 +165,7 @@ func (h *Host) Requests(ctx context.Context, service string, most int, to io.Wri
 		}
 		all = append(all, some...)
 	}
-	slices.SortStableFunc(all, func(a, b cluster.RequestRecord) int { return a.Time.Compare(b.Time) })
+	sorting.SortStable(all, func(a, b cluster.RequestRecord) int { return a.Time.Compare(b.Time) })
 	if most > 0 {
 		all = all[max(0, len(all)-most):]
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // links keeps one link into each subnet that has a site.
@@ -74,7 +75,7 @@ func (l *links) wanted(state routing.State, drained uint64) []network.IngressLin
 		return r.version != 0 && (r.version <= drained || time.Since(r.at) > longest)
 	})
 	var all []network.IngressLink
-	for _, o := range slices.SortedFunc(maps.Keys(l.open), compareOpenings) {
+	for _, o := range sorting.Sorted(maps.Keys(l.open), compareOpenings) {
 		if o.port == 0 {
 			link := network.IngressLink{Subnet: o.subnet, Address: o.address}
 			if site := state.Sites[o.subnet]; site.Address.Addr() == o.address {

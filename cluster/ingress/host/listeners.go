@@ -17,6 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // listeners are the sockets of the ports 80 and 443. The launcher and its proxies share them, so
@@ -136,7 +137,7 @@ func ownerOf(namespace *os.File, port uint16) string {
 		return nil
 	})
 	all, _ := procfs.AllProcs()
-	slices.SortFunc(all, func(a, b procfs.Proc) int { return a.PID - b.PID }) // a server before its workers
+	sorting.Sort(all, func(a, b procfs.Proc) int { return a.PID - b.PID }) // a server before its workers
 	for _, p := range all {
 		if targets, _ := p.FileDescriptorTargets(); slices.ContainsFunc(targets, func(t string) bool { return sockets[t] }) {
 			name, _ := p.Comm()

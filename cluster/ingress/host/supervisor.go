@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 	"github.com/ciaocloud/ciao/internal/pidfd"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -77,7 +78,7 @@ func (s *supervisor) recorded() (all []*proxy) {
 			all = append(all, &proxy{record: r, name: name, adopted: true})
 		}
 	}
-	slices.SortFunc(all, func(a, b *proxy) int { return cmp.Compare(a.ID.Start, b.ID.Start) })
+	sorting.Sort(all, func(a, b *proxy) int { return cmp.Compare(a.ID.Start, b.ID.Start) })
 	return all
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Tenants' packets come from the underlay with their CNCI's address. The rules do not list the
@@ -121,7 +122,7 @@ func findUplinks(family string) ([]uplink, error) {
 		slices.SortFunc(local[index], netip.Prefix.Compare)
 		found = append(found, uplink{link.Attrs().Name, slices.Compact(local[index])})
 	}
-	slices.SortFunc(found, func(a, b uplink) int { return cmp.Compare(a.name, b.name) })
+	sorting.Sort(found, func(a, b uplink) int { return cmp.Compare(a.name, b.name) })
 	return found, nil
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // textData is the type of user data with a rule's text. nft shows the comment and ignores this.
@@ -115,8 +116,8 @@ func (t *Tables) readTable(id network.TableID, table *nftables.Table) (network.T
 		}
 		read.Chains = append(read.Chains, found)
 	}
-	slices.SortFunc(read.Sets, func(a, b network.Set) int { return strings.Compare(a.Name, b.Name) })
-	slices.SortFunc(read.Chains, func(a, b network.Chain) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Sort(read.Sets, func(a, b network.Set) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Sort(read.Chains, func(a, b network.Chain) int { return strings.Compare(a.Name, b.Name) })
 	return read, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // publisher leads ports of the machine to a CNCI that has no address of its own. It binds each port
@@ -34,7 +35,7 @@ type publisher struct {
 // not bind. It also lists the addresses of the ingress for the machine's own rules.
 func (p *publisher) apply(ports map[network.MachinePort]bool, to netip.Addr, ingress ...netip.Addr) (refused []network.Unpublished, err error) {
 	changed := map[uint16]bool{} // UDP ports: whether they are new, or else withdrawn
-	for _, port := range slices.SortedFunc(maps.Keys(ports), func(a, b network.MachinePort) int { return int(a.Number) - int(b.Number) }) {
+	for _, port := range sorting.Sorted(maps.Keys(ports), func(a, b network.MachinePort) int { return int(a.Number) - int(b.Number) }) {
 		if p.held[port] != nil {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // keep is how many transactions the log keeps at least.
@@ -64,7 +65,7 @@ func (b *backend) Snapshot(context.Context) (store.Snapshot, error) {
 	for _, r := range b.m.rows {
 		rows = append(rows, r)
 	}
-	slices.SortFunc(rows, func(x, y store.RawRow) int { return cmp.Compare(x.Path, y.Path) })
+	sorting.Sort(rows, func(x, y store.RawRow) int { return cmp.Compare(x.Path, y.Path) })
 	return store.Snapshot{Revision: b.m.revision, Rows: func(yield func(store.RawRow, error) bool) {
 		for _, row := range rows {
 			if !yield(row, nil) {

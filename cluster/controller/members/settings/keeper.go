@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -12,25 +11,30 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller/loop"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 const (
-	rowKey = "cluster"
 	// apiNamesKey stands for the names of `ciao init --api-name` among the keys that differ.
 	apiNamesKey = "--api-name"
 	// filesPeriod is how often a Keeper looks for a renewed certificate or a new API name.
 	filesPeriod = 10 * time.Second
 )
 
+// Row holds the cluster's settings in the store. It is an interface so that package install, which
+// adopts settings, does not depend on the controller's tables.
+type Row interface {
+	// Get fails with ErrNotFound if no settings are stored.
+	Get(store.Reader) (text []byte, err error)
+	Put(tx store.Tx, text []byte) error
+}
+
 // Keeper compares a running controller's settings with the cluster's.
 type Keeper struct {
 	Store  store.Store
-	Keys   loop.Keys
+	Row    Row
 	Config config.Cluster // as the controller read it at its start
 	Logger *slog.Logger   // for Run; may be nil
 }
@@ -124,18 +128,14 @@ func (k *Keeper) seal(tx store.Tx, s cluster.ControllerSettings) error {
 	if err != nil {
 		return err
 	}
-	return state.ControllerSettings.Put(tx, state.SettingsRow{Key: rowKey, Sealed: k.Keys.SealKey(state.SettingsBinding, text)})
+	return k.Row.Put(tx, text)
 }
 
 func (k *Keeper) open(r store.Reader) (cluster.ControllerSettings, error) {
 	s := cluster.ControllerSettings{Keys: map[string]string{}, Files: map[string][]byte{}}
-	row := state.ControllerSettings.Peek(r, rowKey)
-	if row == nil {
-		return s, fmt.Errorf("%w: no controller has stored its settings yet; its log says why", cluster.ErrNotFound)
-	}
-	text, ok := k.Keys.OpenKey(state.SettingsBinding, row.Sealed)
-	if !ok {
-		return s, fmt.Errorf("%w: the controllers' settings were encrypted with another CA's key", cluster.ErrConflict)
+	text, err := k.Row.Get(r)
+	if err != nil {
+		return s, err
 	}
 	return s, json.Unmarshal(text, &s)
 }
@@ -143,7 +143,7 @@ func (k *Keeper) open(r store.Reader) (cluster.ControllerSettings, error) {
 // Stored returns the cluster's settings. If there are none, as after a restore, it stores this
 // controller's.
 func (k *Keeper) Stored(ctx context.Context) (cluster.ControllerSettings, error) {
-	if !state.ControllerSettings.Has(k.Store.Latest(), rowKey) {
+	if _, err := k.Row.Get(k.Store.Latest()); errors.Is(err, cluster.ErrNotFound) {
 		if err := k.Publish(ctx); err != nil {
 			return cluster.ControllerSettings{}, err
 		}

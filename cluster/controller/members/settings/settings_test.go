@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/controller/members"
 	"github.com/ciaocloud/ciao/cluster/controller/members/settings"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -61,14 +62,14 @@ func (m *machine) edit(values map[string]any) {
 func (m *machine) start() config.Cluster {
 	c, err := config.Parse("cluster.yaml", []byte(m.text))
 	require.NoError(m, err)
-	m.keeper = &settings.Keeper{Store: m.db, Keys: m.vault, Config: c}
+	m.keeper = &settings.Keeper{Store: m.db, Row: members.SettingsRow{Keys: m.vault}, Config: c}
 	require.NoError(m, m.keeper.Publish(m.Context()))
 	return c
 }
 
 // adopted returns the text that the machine would write.
 func (m *machine) adopted() string {
-	stored, err := (&settings.Keeper{Store: m.db, Keys: m.vault}).Stored(m.Context())
+	stored, err := (&settings.Keeper{Store: m.db, Row: members.SettingsRow{Keys: m.vault}}).Stored(m.Context())
 	require.NoError(m, err)
 	text, err := settings.Adopt(m.Context(), "cluster.yaml", m.text, stored)
 	require.NoError(m, err)

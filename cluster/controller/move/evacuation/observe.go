@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // observer reads the situation of a node.
@@ -154,7 +155,7 @@ func (o observer) addMoves(c *item) {
 			}
 		}
 	}
-	slices.SortFunc(c.failures, func(a, b cluster.Move) int { return a.Finished.Compare(b.Finished) })
+	sorting.Sort(c.failures, func(a, b cluster.Move) int { return a.Finished.Compare(b.Finished) })
 	if c.move != nil {
 		c.turn = o.turn(c.move.Instances)
 		return
@@ -208,7 +209,7 @@ func (o observer) besideOriginal(c item) string {
 // otherTarget returns the suitable node on which the fewest moves of an item have failed.
 func (o observer) otherTarget(request move.Request, failedOn map[string]int) string {
 	nodes := slices.DeleteFunc(slices.Collect(state.Nodes.All(o.r)), func(n cluster.Node) bool { return n.ID == o.node.ID || n.Evacuated })
-	slices.SortStableFunc(nodes, func(a, b cluster.Node) int { return cmp.Compare(failedOn[a.ID], failedOn[b.ID]) })
+	sorting.SortStable(nodes, func(a, b cluster.Node) int { return cmp.Compare(failedOn[a.ID], failedOn[b.ID]) })
 	for _, n := range nodes {
 		if request.To = n.ID; move.Check(o.r, o.overcommit, request) == nil {
 			return n.ID

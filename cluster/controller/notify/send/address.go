@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Bounds of a channel's settings.
@@ -120,7 +121,7 @@ func (a address) conceal(text string, access cluster.ChannelAccess) string {
 	parts = append(parts, a.user, a.Path, a.Hostname(), encode(a.user+":"+a.password), encode("\x00"+a.user+"\x00"+a.password), encode(a.password))
 	parts = slices.DeleteFunc(parts, func(part string) bool { return len(part) < shortest })
 	parts = append(parts, access.Address, a.password)
-	slices.SortFunc(parts, func(a, b string) int { return len(b) - len(a) })
+	sorting.Sort(parts, func(a, b string) int { return len(b) - len(a) })
 	var pairs []string
 	for _, part := range parts {
 		if part != "" {

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/ipam"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // links is what the leader remembers about the links of subnets.
@@ -49,7 +50,7 @@ func withLinks(subnet cluster.Subnet, nodes []string, room int) cluster.Subnet {
 			subnet.Links = append(subnet.Links, cluster.IngressLink{Node: node, Address: cluster.HostAddress(subnet.Prefix, host)})
 		}
 	}
-	slices.SortFunc(subnet.Links, func(a, b cluster.IngressLink) int { return cmp.Compare(a.Node, b.Node) })
+	sorting.Sort(subnet.Links, func(a, b cluster.IngressLink) int { return cmp.Compare(a.Node, b.Node) })
 	return subnet
 }
 
@@ -74,7 +75,7 @@ func withoutLinks(subnet cluster.Subnet, nodes []string) (_ cluster.Subnet, err 
 // addresses allow. Missing nodes come last.
 func (l *leader) addLinks(ctx context.Context) error {
 	view, nodes := l.env.Store.Latest(), slices.Clone(l.model.serving)
-	slices.SortStableFunc(nodes, func(a, b string) int { return falseFirst(l.peers[a].missing.Load(), l.peers[b].missing.Load()) })
+	sorting.SortStable(nodes, func(a, b string) int { return falseFirst(l.peers[a].missing.Load(), l.peers[b].missing.Load()) })
 	lacking := func(subnet *cluster.Subnet) bool {
 		return subnet != nil && slices.ContainsFunc(nodes, func(node string) bool { _, linked := linkOf(subnet, node); return !linked })
 	}
