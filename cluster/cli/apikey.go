@@ -14,14 +14,13 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var apiKeys = noun[api.APIKey]{
-	Noun:        nouns.APIKeys,
+var apiKeys = declare(nouns.APIKeys, noun{
 	argument:    "KEY",
 	example:     "ci",
 	forOwners:   true,
 	listUsage:   "List API keys (owner)",
 	removeUsage: "Revoke API keys, by name or id (owner)",
-}
+})
 
 func (s *session) createAPIKey() *cli.Command {
 	var role cluster.Role

@@ -14,12 +14,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var backups = noun[api.Backup]{
-	Noun:        nouns.Backups,
+var backups = declare(nouns.Backups, noun{
 	example:     "db-20270101-030000",
 	listUsage:   "List backups",
 	removeUsage: "Delete backups, or cancel unfinished ones",
-}
+})
 
 func (s *session) backup() *cli.Command {
 	var request api.StartBackup
@@ -82,7 +81,7 @@ func (s *session) backup() *cli.Command {
 			if len(started) == 0 {
 				return problem
 			}
-			return also(problem, terminal.List(streams.Out, s.output, started, repositories.ListColumns()))
+			return also(problem, terminal.List(streams.Out, s.output, started, columnsOf(nouns.Repositories)))
 		}),
 	})
 }
@@ -108,11 +107,11 @@ func showRepositoryProgress(ctx context.Context, c *client.Client, r api.Reposit
 func (s *session) showBackup() *cli.Command {
 	const usage = "Show details of backups, and how restic reads them"
 	return s.output.For(backups.withNames(s, "show", usage, s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-		all, problem := found(ctx, c, backups, args, backups.Get)
+		all, problem := found(ctx, c, backups, args, nouns.Backups.Get)
 		if len(all) == 0 {
 			return problem
 		}
-		problem = also(problem, terminal.ShowAll(streams.Out, s.output, all, backups.DetailColumns()))
+		problem = also(problem, terminal.ShowAll(streams.Out, s.output, all, detailsOf(nouns.Backups)))
 		for _, b := range all {
 			if commands := nouns.ResticCommands(b); len(commands) > 0 && s.output.Template == "" && s.output.Format == "table" {
 				fmt.Fprintf(streams.Out, "\nTo read %s without ciao:\n  %s\n", b.Name, strings.Join(namesOf(commands, terminal.Printable), "\n  "))

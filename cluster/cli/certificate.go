@@ -12,24 +12,23 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var certificates = noun[api.Certificate]{
-	Noun:      nouns.Certificates,
+var certificates = declare(nouns.Certificates, noun{
 	example:   "ann",
 	operator:  true,
 	listUsage: "List the certificates of users and operators (operator)",
-}
+})
 
 // listCertificates filters by --tenant only. The tenant of the environment or the context is the
 // operator's own default, and must not hide certificates.
 func (s *session) listCertificates() *cli.Command {
-	command := certificates.listOf(s, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]api.Certificate, error) {
+	command := certificates.listOf(s, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]any, error) {
 		all, err := c.Certificates(ctx)
 		if err != nil || s.config.Tenant == "" {
-			return all, err
+			return nouns.Items(all), err
 		}
 		tenant, err := c.Tenant(ctx, s.config.Tenant)
 		all = slices.DeleteFunc(all, func(c api.Certificate) bool { return !slices.Contains(c.Tenants, tenant.ID) })
-		return all, tenants.hint(ctx, c, s.config.Tenant, err)
+		return nouns.Items(all), tenants.hint(ctx, c, s.config.Tenant, err)
 	})
 	command.UsageText += "\n  ciao list certificates --tenant acme"
 	return command

@@ -17,12 +17,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
-var channels = noun[api.Channel]{
-	Noun:        nouns.Channels,
+var channels = declare(nouns.Channels, noun{
 	example:     "team",
 	listUsage:   "List the channels for notifications; their addresses are never shown",
 	removeUsage: "Delete channels for notifications",
-}
+})
 
 func channelFlags(address string, more ...cli.Flag) []cli.Flag {
 	file := func(name, usage string) cli.Flag {
@@ -81,7 +80,7 @@ func readChannelAddress(ctx context.Context, streams terminal.Streams) (*string,
 // channelResult are the fields of a channel that was just created or changed.
 func channelResult() []column[api.Channel] {
 	key := column[api.Channel]{Title: "signing key", Optional: true, Value: func(c api.Channel) string { return c.SigningKey }}
-	return append(channels.DetailColumns(), key)
+	return append(detailsOf(nouns.Channels), key)
 }
 
 func (s *session) adviseOnChannel(c api.Channel, streams terminal.Streams) {

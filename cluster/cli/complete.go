@@ -28,7 +28,7 @@ func (s *session) completeAll(n namer) cli.BashCompleteFunc {
 }
 
 // ofOperator completes a noun for a command that takes the operator's certificate.
-type ofOperator struct{ resource }
+type ofOperator struct{ *noun }
 
 func (ofOperator) asOperator() bool { return true }
 
@@ -43,7 +43,7 @@ func (s *session) offer(run *cli.Context, n namer, given []string) {
 	}
 	defer c.Close()
 	list := n.names
-	if identified, ok := n.(resource); ok && s.offerIDs {
+	if identified, ok := n.(identifier); ok && s.offerIDs {
 		list = identified.ids
 	}
 	names, err := list(ctx, c)
@@ -85,7 +85,7 @@ func (s *session) values() map[string]cli.BashCompleteFunc {
 	for _, n := range entries() {
 		values[n.Singular()] = func(run *cli.Context) {
 			if run.Command.Name == "move" {
-				s.offer(run, ofOperator{n}, nil)
+				s.offer(run, ofOperator{n.noun}, nil)
 			} else {
 				s.offer(run, n, nil)
 			}

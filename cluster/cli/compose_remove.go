@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -55,7 +56,7 @@ func (m *composer) rm() *cli.Command {
 		}
 		var names []string
 		for _, s := range doomed {
-			names = append(names, namesOf(p.Instances[s.Name], instances.Name)...)
+			names = append(names, namesOf(p.Instances[s.Name], nouns.Instances.Name)...)
 		}
 		question := "Going to remove " + strings.Join(names, ", ")
 		if force {

@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var controllers = noun[api.Controller]{Noun: nouns.Controllers, example: "node-1", operator: true, listUsage: "List the controllers (operator)"}
+var controllers = declare(nouns.Controllers, noun{example: "node-1", operator: true, listUsage: "List the controllers (operator)"})
 
 func (s *session) promote() *cli.Command {
 	return s.changeOfRole("promote", &cli.Command{
@@ -82,6 +82,6 @@ func (s *session) changeOfRole(verb string, node *cli.Command,
 		}
 		return do(ctx, c, args, say, func(now api.Controller) { say(now.Name + ": " + now.Waiting) })
 	}
-	node.Action = listed(s, operator, controllers.ListColumns(), change)
+	node.Action = listed(s, operator, columnsOf(nouns.Controllers), change)
 	return &cli.Command{Name: verb, Usage: node.Usage, UsageText: node.UsageText, Subcommands: []*cli.Command{s.output.For(node)}}
 }

@@ -13,16 +13,15 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var deletedBackups = noun[api.Backup]{
-	Noun:        nouns.DeletedBackups,
+var deletedBackups = declare(nouns.DeletedBackups, noun{
 	example:     backups.example,
 	listUsage:   "List the backups that can be undeleted",
 	removeUsage: "Erase deleted backups now",
-}
+})
 
 // deleteBackup with --purge also accepts backups that are already deleted.
 func (s *session) deleteBackup() *cli.Command {
-	n := backups
+	n := nouns.Backups
 	n.Get = func(c *client.Client, ctx context.Context, ref string) (api.Backup, error) {
 		b, err := c.Backup(ctx, ref)
 		if s.purge && errors.Is(err, cluster.ErrNotFound) {
@@ -38,7 +37,7 @@ func (s *session) deleteBackup() *cli.Command {
 		}
 		return c.DeleteBackup(ctx, ref)
 	}
-	command := n.deleteCommand(s)
+	command := declare(n, *backups).deleteCommand(s)
 	command.Flags = append(command.Flags, s.purgeFlag())
 	return command
 }
@@ -46,8 +45,8 @@ func (s *session) deleteBackup() *cli.Command {
 func (s *session) undeleteBackup() *cli.Command {
 	n := deletedBackups
 	command := backups.withNames(s, "undelete", "Bring back deleted or expired backups", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-		return each(ctx, c, n, args, n.Get, (*client.Client).UndeleteBackup, func(back []api.Backup) error {
-			return terminal.List(streams.Out, s.output, back, backups.ListColumns())
+		return each(ctx, c, n, args, nouns.DeletedBackups.Get, (*client.Client).UndeleteBackup, func(back []api.Backup) error {
+			return terminal.List(streams.Out, s.output, back, columnsOf(nouns.Backups))
 		})
 	}))
 	command.Description = "It takes names from `ciao list backups --deleted`. They do not expire again for seven days."

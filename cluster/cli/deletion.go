@@ -14,12 +14,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var deletions = noun[api.Deletion]{
-	Noun:        nouns.Deletions,
+var deletions = declare(nouns.Deletions, noun{
 	example:     "data",
 	listUsage:   "List deleted data that can be undeleted",
 	removeUsage: "Erase deleted data now",
-}
+})
 
 // purgeFlag is read when the command connects.
 func (s *session) purgeFlag() cli.Flag {
@@ -33,17 +32,17 @@ func (s *session) deleteVolume() *cli.Command {
 }
 
 // deletedOf lists the deletions of volumes or instances.
-func deletedOf(word string) noun[api.Deletion] {
-	n := deletions
+func deletedOf(word string) *noun {
+	n := nouns.Deletions
 	n.List = func(c *client.Client, ctx context.Context) ([]api.Deletion, error) {
 		all, err := c.Deletions(ctx)
 		return slices.DeleteFunc(all, func(d api.Deletion) bool { return d.Type != word }), err
 	}
-	return n
+	return declare(n, *deletions)
 }
 
 // withDeleted adds --deleted to the command that lists volumes, instances or backups.
-func withDeleted[T any](n noun[T], command func(*session) *cli.Command) func(*session) *cli.Command {
+func withDeleted(n *noun, command func(*session) *cli.Command) func(*session) *cli.Command {
 	return func(s *session) *cli.Command {
 		list := command(s)
 		list.Flags = append(list.Flags, &cli.BoolFlag{Name: "deleted", Usage: "list the deleted ones that can be undeleted"})
@@ -79,7 +78,7 @@ func (s *session) undelete() *cli.Command {
 	}
 }
 
-func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
+func undeleteCommand(s *session, n *noun) *cli.Command {
 	var request api.Undelete
 	wait := waitFlags{timeout: 5 * time.Minute}
 	word := n.Singular()
@@ -97,7 +96,7 @@ func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
 			if request.As != "" && len(args) > 1 {
 				return terminal.Usage("--as needs a single %s", word)
 			}
-			var back []T
+			var back []any
 			_, problem := found(ctx, c, deletedOf(word), args, func(c *client.Client, ctx context.Context, ref string) (api.Undeleted, error) {
 				result, err := c.UndeleteAndWait(ctx, word, ref, request)
 				for _, warning := range result.Warnings {

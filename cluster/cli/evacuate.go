@@ -80,7 +80,7 @@ func (s *session) evacuate() *cli.Command {
 				} else if stay != nil {
 					fmt.Fprintln(streams.Err, terminal.Printable(s.names.error(ctx, stay, nil).Error()))
 				}
-				return terminal.ShowAll(streams.Out, s.output, emptied, nodes.DetailColumns())
+				return terminal.ShowAll(streams.Out, s.output, emptied, detailsOf(nouns.Nodes))
 			})
 		}),
 	})
@@ -126,7 +126,7 @@ func (s *session) uncordon() *cli.Command {
 				}
 				return c.AwaitMaintenance(ctx, node), nil
 			}
-			return each(ctx, c, nodes, args, (*client.Client).Node, restore, showing(s, streams, nodes.DetailColumns()))
+			return each(ctx, c, nodes, args, (*client.Client).Node, restore, showing(s, streams, detailsOf(nouns.Nodes)))
 		}),
 	})
 }

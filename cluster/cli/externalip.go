@@ -15,21 +15,19 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var pools = noun[api.Pool]{
-	Noun:             nouns.Pools,
+var pools = declare(nouns.Pools, noun{
 	example:          "lab",
 	listUsage:        "List the pools of external IPs",
 	removeUsage:      "Delete pools whose addresses are all unused (operator)",
 	removeAsOperator: true,
-}
+})
 
-var externalIPs = noun[api.ExternalIP]{
-	Noun:        nouns.ExternalIPs,
+var externalIPs = declare(nouns.ExternalIPs, noun{
 	argument:    "ADDRESS",
 	example:     "198.51.100.17",
 	listUsage:   "List the tenant's external IPs",
 	removeUsage: "Release detached external IPs to their pools",
-}
+})
 
 // eitherNoun completes the names of two of a tenant's nouns.
 type eitherNoun [2]namer
@@ -51,7 +49,7 @@ func (s *session) createPool() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "cidr", Usage: "add the range `CIDR`, without its first and last address; may be repeated"}, &cidrs),
 			terminal.Repeated(&cli.StringFlag{Name: "address", Usage: "add a single `ADDRESS`; may be repeated"}, &addresses),
 		},
-		Action: shown(s, operator, pools.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
+		Action: shown(s, operator, detailsOf(nouns.Pools), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
 			if len(cidrs)+len(addresses) == 0 {
 				return api.Pool{}, terminal.Usage("name the addresses: --cidr 198.51.100.16/28, or --address")
 			}
@@ -73,7 +71,7 @@ func (s *session) changePool(verb, usage string, update func([]string) api.Updat
 	example := "  ciao " + verb + " external-ip lab 198.51.100.32/28 198.51.100.41"
 	return &cli.Command{Name: verb, Usage: usage, UsageText: example, Subcommands: []*cli.Command{s.output.For(&cli.Command{
 		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "POOL CIDR|ADDRESS…", Usage: usage, UsageText: example, BashComplete: s.complete(pools),
-		Action: shown(s, operator, pools.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
+		Action: shown(s, operator, detailsOf(nouns.Pools), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
 			changed, err := c.UpdatePool(ctx, args[0], update(args[1:]))
 			return changed, pools.hint(ctx, c, args[0], err)
 		}),
@@ -84,7 +82,7 @@ func (s *session) createExternalIP() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "[POOL]", Usage: "Reserve an external IP from a pool",
 		UsageText: "  ciao create external-ip lab", BashComplete: s.complete(pools),
-		Action: shown(s, user, externalIPs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
+		Action: shown(s, user, detailsOf(nouns.ExternalIPs), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			pool := strings.Join(args, "") // one at most
 			created, err := c.CreateExternalIP(ctx, api.CreateExternalIP{Pool: pool})
 			return created, pools.hint(ctx, c, pool, err)
@@ -97,7 +95,7 @@ func (s *session) attachExternalIP() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE|SERVICE", Usage: "Attach an external IP, or a new one from a pool, to an instance or service",
 		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(eitherNoun{externalIPs, pools}, eitherNoun{instances, services}), Flags: wait.flags(),
-		Action: shown(s, user, externalIPs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
+		Action: shown(s, user, detailsOf(nouns.ExternalIPs), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			attached, err := attachTo(ctx, c, args[0], args[1])
 			attached, err = settled(ctx, wait, attached, err, func(ctx context.Context) (api.ExternalIP, error) {
 				return c.AwaitExternalIP(ctx, attached.Address.String(), cluster.ExternalMapped)
@@ -127,7 +125,7 @@ func (s *session) detachExternalIP() *cli.Command {
 					return c.AwaitExternalIP(ctx, detached.Address.String(), cluster.ExternalReserved)
 				})
 			}
-			return each(ctx, c, externalIPs, args, (*client.Client).ExternalIP, detach, showing(s, streams, externalIPs.DetailColumns()))
+			return each(ctx, c, externalIPs, args, (*client.Client).ExternalIP, detach, showing(s, streams, detailsOf(nouns.ExternalIPs)))
 		}),
 	})
 }

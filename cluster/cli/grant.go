@@ -12,14 +12,13 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var grants = noun[api.Grant]{
-	Noun:             nouns.Grants,
+var grants = declare(nouns.Grants, noun{
 	example:          "media",
 	listUsage:        "List the directories and devices of nodes that the tenant may use",
 	removeUsage:      "Delete grants that nothing uses; their files stay (operator)",
 	removeAsOperator: true,
 	forOwners:        true,
-}
+})
 
 func sharedGrantFlag(into *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "shared", Destination: into, Usage: "allow it to overlap the grants of other tenants"}
@@ -27,7 +26,7 @@ func sharedGrantFlag(into *bool) cli.Flag {
 
 // changingGrant returns an action that shows a changed grant, and prints its warnings separately.
 func (s *session) changingGrant(change func(ctx context.Context, c *client.Client, name string) (api.Grant, error)) cli.ActionFunc {
-	columns := slices.DeleteFunc(grants.DetailColumns(), func(c column[api.Grant]) bool { return c.Title == "warnings" })
+	columns := slices.DeleteFunc(detailsOf(nouns.Grants), func(c column[api.Grant]) bool { return c.Title == "warnings" })
 	return shown(s, operator, columns, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Grant, error) {
 		g, err := change(ctx, c, args[0])
 		warn(streams.Err, nouns.GrantWarnings(g)...)

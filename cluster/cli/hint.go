@@ -22,7 +22,7 @@ func (h hinted) Unwrap() error { return h.error }
 
 // hintNotFound adds "did you mean", or the command that lists the names, to a not-found error. The
 // error names the missing resource; for older controllers, which do not, n and ref are used.
-func hintNotFound(ctx context.Context, c *client.Client, n resource, ref string, err error) error {
+func hintNotFound(ctx context.Context, c *client.Client, n *noun, ref string, err error) error {
 	problem, answered := errors.AsType[*api.Problem](err)
 	if _, done := errors.AsType[hinted](err); done || !answered || !errors.Is(err, cluster.ErrNotFound) {
 		return err
@@ -46,10 +46,10 @@ func hintNotFound(ctx context.Context, c *client.Client, n resource, ref string,
 }
 
 // nounOf finds a noun by its singular, and returns nil if there is none.
-func nounOf(singular string) resource {
+func nounOf(singular string) *noun {
 	for _, n := range entries() {
 		if n.Singular() == singular {
-			return n.resource
+			return n.noun
 		}
 	}
 	return nil

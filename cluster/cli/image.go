@@ -17,12 +17,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var images = noun[api.Image]{
-	Noun:        nouns.Images,
+var images = declare(nouns.Images, noun{
 	example:     "debian-12",
 	listUsage:   "List the tenant's images and public images",
 	removeUsage: "Delete unused images",
-}
+})
 
 func (s *session) createImage() *cli.Command {
 	var request api.CreateImage
@@ -52,7 +51,7 @@ archive, or what docker save writes. The same command resumes an interrupted upl
 			}
 			request.Name, request.Visibility, request.Format = run.Args().First(), cluster.Visibility(visibility), cluster.ImageFormat(format)
 			operator := request.Visibility == cluster.Public || request.Visibility == cluster.Internal
-			return shown(s, operator, images.DetailColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Image, error) {
+			return shown(s, operator, detailsOf(nouns.Images), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Image, error) {
 				if operator {
 					c = c.ForTenant("")
 				}
@@ -78,7 +77,7 @@ func (s *session) updateImage() *cli.Command {
 			&cli.StringFlag{Name: "name", Destination: &update.Name, Usage: "its new `NAME`"},
 			&cli.StringFlag{Name: "former", Destination: &update.Former, Usage: "atomically rename the image that holds the new name to this `NAME`"},
 		},
-		Action: shown(s, user, images.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Image, error) {
+		Action: shown(s, user, detailsOf(nouns.Images), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Image, error) {
 			if update.Name == "" {
 				return api.Image{}, terminal.Usage("nothing to change: use --name")
 			}

@@ -19,7 +19,7 @@ func (s *session) showIngress() *cli.Command {
 		Name: "ingress", Usage: "Show the addresses of the ingress, and its nodes and settings (operator)", UsageText: "  ciao show ingress",
 		Action: func(run *cli.Context) error {
 			_, isOperator := s.spareOperator()
-			return shown(s, isOperator, nouns.Ingress.DetailColumns(), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) (api.Ingress, error) {
+			return shown(s, isOperator, detailsOf(nouns.Ingress), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) (api.Ingress, error) {
 				return c.Ingress(ctx)
 			})(run)
 		},
@@ -50,7 +50,7 @@ func (s *session) updateIngress() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return shown(s, operator, nouns.Ingress.DetailColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Ingress, error) {
+			return shown(s, operator, detailsOf(nouns.Ingress), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Ingress, error) {
 				if len(named) == 0 {
 					return c.UpdateIngress(ctx, update)
 				}

@@ -20,14 +20,13 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var instances = noun[api.Instance]{
-	Noun:     nouns.Instances,
+var instances = declare(nouns.Instances, noun{
 	example:  "web-1",
-	survival: func(i api.Instance) client.SurvivalFilter { return client.SurvivalFilter{Instance: i.ID} },
-}
+	survival: nouns.OfAny(func(i api.Instance) client.SurvivalFilter { return client.SurvivalFilter{Instance: i.ID} }),
+})
 
 // instanceWide are the columns of -o wide.
-var instanceWide = terminal.Columns("name, state, restarts, kind, workload, node, addresses, external ips, ports, age, id, reason", instances.Values)
+var instanceWide = instances.ColumnsNamed("name, state, restarts, kind, workload, node, addresses, external ips, ports, age, id, reason")
 
 func (s *session) createInstance() *cli.Command {
 	var request api.CreateInstances
@@ -48,7 +47,7 @@ func (s *session) createInstance() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "authorize this key in VMs: `NAME|./FILE`; may be repeated"}, &keys),
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach `VOLUME[:TARGET[:ro]]`; :shared shares it; repeatable"}, &given),
 		}, environment.flags(), wait.flags()),
-		Action: listed(s, user, instances.ListColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
+		Action: listed(s, user, columnsOf(nouns.Instances), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
 			labels := intel.TraceLabels(labels, streams.Err)
 			if request.Labels, err = parseLabels(labels); err != nil {
 				return nil, err
@@ -114,11 +113,14 @@ func (s *session) listInstances() *cli.Command {
 			if s.output.Wide {
 				columns = instanceWide
 			}
+			list := func() ([]any, error) {
+				items, err := findInstances(ctx, c, filter, query)
+				return nouns.Items(items), err
+			}
 			if watch {
-				list := func() ([]api.Instance, error) { return findInstances(ctx, c, filter, query) }
 				return listwatch.Instances(ctx, c, instances.printer(s, streams, columns), filter, query, list)
 			}
-			items, err := findInstances(ctx, c, filter, query)
+			items, err := list()
 			if err != nil {
 				return err
 			}
@@ -144,7 +146,7 @@ func resolveFilter(ctx context.Context, c *client.Client, filter *client.Instanc
 func findInstances(ctx context.Context, c *client.Client, filter client.InstanceFilter, query client.Query) (items []api.Instance, err error) {
 	if query == (client.Query{}) {
 		items, err = c.Instances(ctx, filter)
-		sorting.SortStable(items, nouns.ByName(instances.Name))
+		sorting.SortStable(items, nouns.ByName(nouns.Instances.Name))
 		sorting.SortStable(items, func(a, b api.Instance) int { return cmp.Compare(a.Tenant, b.Tenant) })
 	} else {
 		if query.Sort, err = instanceSort(query.Sort); err != nil {

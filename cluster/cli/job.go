@@ -18,12 +18,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var jobs = noun[api.Job]{
-	Noun:        nouns.Jobs,
+var jobs = declare(nouns.Jobs, noun{
 	example:     "report",
 	listUsage:   "List jobs, with the state of their last runs",
 	removeUsage: "Delete jobs with their runs and logs; named volumes stay",
-}
+})
 
 // jobFlags are the flags of create job and update job.
 type jobFlags struct {
@@ -94,7 +93,7 @@ func (s *session) createJob() *cli.Command {
 			if err := f.applyTo(run, &request); err != nil {
 				return err
 			}
-			return shown(s, user, jobs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
+			return shown(s, user, detailsOf(nouns.Jobs), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
 				job, err := c.CreateJob(ctx, args[0], request)
 				warn(streams.Err, schedule.Warnings("job "+job.Name, job.ID, job.Schedule)...)
 				return job, workloads.hint(ctx, c, request.Workload, err)
@@ -112,7 +111,7 @@ func (s *session) updateJob() *cli.Command {
 		Flags:        append(f.flags(), &cli.BoolFlag{Name: "take-over", Usage: "use its workload even if another project has replaced that"}),
 		BashComplete: s.complete(jobs),
 		Action: func(run *cli.Context) error {
-			return shown(s, user, jobs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
+			return shown(s, user, detailsOf(nouns.Jobs), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
 				guarded := c.Guarded()
 				job, err := guarded.Job(ctx, args[0])
 				if err != nil {
@@ -135,9 +134,9 @@ func (s *session) updateJob() *cli.Command {
 // showJob adds a table of runs to the details of each job.
 func (s *session) showJob() *cli.Command {
 	return s.output.For(jobs.withNames(s, "show", "Show details of jobs, and their runs", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-		all, problem := found(ctx, c, jobs, args, jobs.Get)
+		all, problem := found(ctx, c, jobs, args, nouns.Jobs.Get)
 		if len(all) > 0 && (s.output.Template != "" || s.output.Format != "table") {
-			return also(terminal.ShowAll(streams.Out, s.output, all, jobs.DetailColumns()), problem)
+			return also(terminal.ShowAll(streams.Out, s.output, all, detailsOf(nouns.Jobs)), problem)
 		}
 		for n, job := range all {
 			if n > 0 {
@@ -152,7 +151,7 @@ func (s *session) showJob() *cli.Command {
 }
 
 func (s *session) writeJob(out io.Writer, job api.Job) error {
-	if err := terminal.Show(out, s.output, job, jobs.DetailColumns()); err != nil || len(job.Runs) == 0 {
+	if err := terminal.Show(out, s.output, job, detailsOf(nouns.Jobs)); err != nil || len(job.Runs) == 0 {
 		return err
 	}
 	fmt.Fprintln(out)
@@ -189,7 +188,7 @@ func (s *session) changeJob(verb, usage, waitUsage string, change fetch[api.Job]
 			if err != nil {
 				return err
 			}
-			return cmp.Or(terminal.List(streams.Out, s.output, []api.Job{job}, jobs.ListColumns()), failure)
+			return cmp.Or(terminal.List(streams.Out, s.output, []api.Job{job}, columnsOf(nouns.Jobs)), failure)
 		}),
 	})
 }

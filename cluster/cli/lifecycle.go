@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -112,7 +113,7 @@ func (s *session) changed(streams terminal.Streams, changed []api.Instance, prob
 	if len(changed) == 0 && problem != nil {
 		return problem
 	}
-	if err := terminal.List(streams.Out, s.output, changed, instances.ListColumns()); err != nil {
+	if err := terminal.List(streams.Out, s.output, changed, columnsOf(nouns.Instances)); err != nil {
 		return err
 	}
 	return problem

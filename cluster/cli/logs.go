@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/logmerge"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -178,7 +179,7 @@ func warnOfMissing(ctx context.Context, c *client.Client, followed []api.Instanc
 
 // logsOfSeveral prints one log after the other, or follows all at the same time.
 func logsOfSeveral(ctx context.Context, c *client.Client, several []api.Instance, logs client.Logs, out io.Writer) error {
-	writers := terminal.Labelled(out, namesOf(several, instances.Name))
+	writers := terminal.Labelled(out, namesOf(several, nouns.Instances.Name))
 	reading, ctx := errgroup.WithContext(ctx)
 	if !logs.Follow {
 		reading.SetLimit(1)

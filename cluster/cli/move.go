@@ -17,12 +17,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var moves = noun[api.Move]{
-	Noun:      nouns.Moves,
+var moves = declare(nouns.Moves, noun{
 	example:   "ID",
 	operator:  true,
 	listUsage: "List unfinished and recent moves between nodes or storages",
-}
+})
 
 const (
 	acceptTimeout = time.Minute      // for the target's answer, without --wait
@@ -91,7 +90,7 @@ With --storage, a filesystem volume moves into or out of Ceph in the same way; m
 			bandwidthFlag(&request.Bandwidth),
 			&cli.BoolFlag{Name: "cancel", Destination: &cancel, Usage: "cancel its move; the argument may also be the id of a move"},
 		}, wait.longFlags()...),
-		Action: func(c *cli.Context) error { return shown(s, storage == "", moves.DetailColumns(), run)(c) },
+		Action: func(c *cli.Context) error { return shown(s, storage == "", detailsOf(nouns.Moves), run)(c) },
 	})
 }
 

@@ -15,18 +15,17 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var nodes = noun[api.Node]{
-	Noun:        nouns.Nodes,
+var nodes = declare(nouns.Nodes, noun{
 	example:     "node-1",
 	operator:    true,
 	listUsage:   "List the nodes (operator)",
 	removeUsage: "Delete disconnected nodes that have no instances (operator)",
-}
+})
 
 func (s *session) listNodes() *cli.Command {
 	var compute, network bool
 	var labels []string
-	source := func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
+	source := func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]any, error) {
 		noteSelectors(streams.Err, labels)
 		role := ""
 		switch {
@@ -37,7 +36,8 @@ func (s *session) listNodes() *cli.Command {
 		case network:
 			role = string(cluster.Network)
 		}
-		return c.Nodes(ctx, role, labels...)
+		all, err := c.Nodes(ctx, role, labels...)
+		return nouns.Items(all), err
 	}
 	command := nodes.listOf(s, source,
 		&cli.BoolFlag{Name: "compute-nodes", Destination: &compute, Usage: "only those that run instances"},

@@ -58,7 +58,7 @@ func entries() []entry {
 }
 
 type entry struct {
-	resource
+	*noun
 	own verbs
 }
 
@@ -121,19 +121,16 @@ type namer interface {
 	asOperator() bool // names are read with the operator's certificate if there is one
 }
 
-// resource is a noun without its item type.
-type resource interface {
-	namer
-	Singular() string
+// An identifier is a namer that also supplies ids.
+type identifier interface {
 	ids(context.Context, *client.Client) ([]string, error)
-	command(s *session, verb string) *cli.Command
-	hint(ctx context.Context, c *client.Client, ref string, err error) error
 }
 
 // noun adds the help texts to a declaration of package nouns. Its list, show and delete commands,
 // the completion of its names and the hints in not-found errors all follow from this.
-type noun[T any] struct {
-	nouns.Noun[T]
+type noun struct {
+	*nouns.Any // set by declare
+
 	argument  string // in usage lines; the default is the singular in capitals
 	example   string // of a name, for the help
 	operator  bool   // read with the operator's certificate if there is one
@@ -143,28 +140,42 @@ type noun[T any] struct {
 	removeUsage      string
 	removeAsOperator bool
 
-	survival func(T) client.SurvivalFilter // if set, show says what the death of a node would cost
+	survival func(any) client.SurvivalFilter // if set, show says what the death of a node would cost
+}
+
+// declare completes a noun.
+func declare[T any](declared nouns.Noun[T], n noun) *noun {
+	n.Any = nouns.Erase(declared)
+	return &n
 }
 
 type column[T any] = terminal.Column[T]
 
-func (n noun[T]) asOperator() bool { return n.operator }
+// columnsOf returns the columns of a noun's list.
+func columnsOf[T any](n nouns.Noun[T]) []column[T] { return terminal.Columns(n.Columns, n.Values) }
+
+// detailsOf returns the fields that are shown of one item of a noun.
+func detailsOf[T any](n nouns.Noun[T]) []column[T] {
+	return terminal.ConvertColumns[T](nouns.Erase(n).DetailColumns())
+}
+
+func (n *noun) asOperator() bool { return n.operator }
 
 // connected returns the action of a standard command, with the certificate that the noun takes.
-func (n noun[T]) connected(s *session, do action) cli.ActionFunc {
+func (n *noun) connected(s *session, do action) cli.ActionFunc {
 	if n.forOwners {
 		return s.owner(do)
 	}
 	return s.as(n.operator, do)
 }
 
-func (n noun[T]) names(ctx context.Context, c *client.Client) ([]string, error) {
+func (n *noun) names(ctx context.Context, c *client.Client) ([]string, error) {
 	items, err := n.List(c, ctx)
 	return namesOf(items, n.Name), err
 }
 
 // ids returns nothing for a noun that shows none.
-func (n noun[T]) ids(ctx context.Context, c *client.Client) ([]string, error) {
+func (n *noun) ids(ctx context.Context, c *client.Client) ([]string, error) {
 	id := terminal.Choose(n.DetailColumns(), "id")
 	if len(id) == 0 {
 		return nil, nil
@@ -173,12 +184,12 @@ func (n noun[T]) ids(ctx context.Context, c *client.Client) ([]string, error) {
 	return namesOf(items, id[0].Value), err
 }
 
-func (n noun[T]) hint(ctx context.Context, c *client.Client, ref string, err error) error {
+func (n *noun) hint(ctx context.Context, c *client.Client, ref string, err error) error {
 	return hintNotFound(ctx, c, n, ref, err)
 }
 
 // command returns the standard command of a verb, or nil.
-func (n noun[T]) command(s *session, verb string) *cli.Command {
+func (n *noun) command(s *session, verb string) *cli.Command {
 	switch {
 	case verb == "list":
 		return n.listCommand(s)
@@ -190,17 +201,17 @@ func (n noun[T]) command(s *session, verb string) *cli.Command {
 	return nil
 }
 
-func (n noun[T]) listCommand(s *session) *cli.Command {
-	return n.listOf(s, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]T, error) {
+func (n *noun) listCommand(s *session) *cli.Command {
+	return n.listOf(s, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]any, error) {
 		return n.List(c, ctx)
 	})
 }
 
 // listOf returns a list command that searches, sorts and pages the items from source.
-func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Command {
+func (n *noun) listOf(s *session, source work[[]any], flags ...cli.Flag) *cli.Command {
 	var query client.Query
 	var watch bool
-	if listwatch.Types(n.Noun) != nil {
+	if listwatch.Types(n.Any) != nil {
 		flags = append(flags, listwatch.Flag(&watch))
 	}
 	return s.output.For(&cli.Command{
@@ -215,7 +226,7 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 			}
 			return n.connected(s, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 				if watch {
-					return n.printer(s, streams, n.ListColumns()).Watch(ctx, c, func() ([]T, error) {
+					return n.printer(s, streams, n.ListColumns()).Watch(ctx, c, func() ([]any, error) {
 						items, err := source(ctx, c, args, streams)
 						if err == nil {
 							streams.Err = io.Discard // its warnings would repeat
@@ -238,9 +249,9 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 	})
 }
 
-func (n noun[T]) printer(s *session, streams terminal.Streams, columns []column[T]) *listwatch.Printer[T] {
-	choose := func(items []T) []column[T] { return n.withTenant(columns, items) }
-	return &listwatch.Printer[T]{Noun: n.Noun, Output: s.output, Streams: streams, Columns: choose}
+func (n *noun) printer(s *session, streams terminal.Streams, columns []column[any]) *listwatch.Printer {
+	choose := func(items []any) []column[any] { return n.withTenant(columns, items) }
+	return &listwatch.Printer{Noun: n.Any, Output: s.output, Streams: streams, Columns: choose}
 }
 
 // queryFlags returns the flags that search, sort and page a list.
@@ -262,9 +273,9 @@ func queryFlags(query *client.Query) []cli.Flag {
 }
 
 // withTenant adds the TENANT column if the items belong to several tenants.
-func (n noun[T]) withTenant(columns []column[T], items []T) []column[T] {
-	if n.Tenant != nil && slices.ContainsFunc(items, func(item T) bool { return n.Tenant(item) != n.Tenant(items[0]) }) {
-		return ofAll(columns)
+func (n *noun) withTenant(columns []column[any], items []any) []column[any] {
+	if n.Tenant != nil && slices.ContainsFunc(items, func(item any) bool { return n.Tenant(item) != n.Tenant(items[0]) }) {
+		return append([]column[any]{{Title: "tenant", Value: n.Tenant}}, columns...)
 	}
 	return columns
 }
@@ -272,7 +283,7 @@ func (n noun[T]) withTenant(columns []column[T], items []T) []column[T] {
 // pluralInProse turns a noun of the command line, such as ssh-keys, into its English spelling.
 var pluralInProse = strings.NewReplacer("api-", "API ", "ssh-", "SSH ", "-ips", " IPs", "security-", "security ", "deleted-", "deleted ", "cncis", "CNCIs", "logins", "registry logins")
 
-func (n noun[T]) showCommand(s *session) *cli.Command {
+func (n *noun) showCommand(s *session) *cli.Command {
 	columns := n.DetailColumns()
 	usage := "Show details of " + pluralInProse.Replace(n.Plural)
 	return s.output.For(n.withNames(s, "show", usage, n.connected(s, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
@@ -287,8 +298,9 @@ func (n noun[T]) showCommand(s *session) *cli.Command {
 	})))
 }
 
-func (n noun[T]) deleteCommand(s *session) *cli.Command {
+func (n *noun) deleteCommand(s *session) *cli.Command {
 	if n.removeAsOperator {
+		n = new(*n)
 		n.operator, n.forOwners = true, false
 	}
 	return n.withNames(s, "delete", n.removeUsage, n.connected(s, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) error {
@@ -303,7 +315,7 @@ func (n noun[T]) deleteCommand(s *session) *cli.Command {
 }
 
 // withNames returns a command whose arguments are one or more names or ids.
-func (n noun[T]) withNames(s *session, verb, usage string, action cli.ActionFunc) *cli.Command {
+func (n *noun) withNames(s *session, verb, usage string, action cli.ActionFunc) *cli.Command {
 	return &cli.Command{
 		Name:         n.Singular(),
 		Aliases:      []string{n.Plural},

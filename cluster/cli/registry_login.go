@@ -16,13 +16,12 @@ import (
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
-var registryLogins = noun[api.Login]{
-	Noun:        nouns.Logins,
+var registryLogins = declare(nouns.Logins, noun{
 	argument:    "HOST",
 	example:     "ghcr.io",
 	listUsage:   "List the tenant's registry logins; their passwords are never shown",
 	removeUsage: "Delete registry logins; running instances are not affected",
-}
+})
 
 func (s *session) createRegistryLogin() *cli.Command {
 	var name string
@@ -41,7 +40,7 @@ func (s *session) createRegistryLogin() *cli.Command {
 			&cli.BoolFlag{Name: "password-stdin", Destination: &stdin, Usage: "read the password or access token from standard input"},
 			&cli.BoolFlag{Name: "from-docker", Destination: &fromDocker, Usage: "copy the credentials that \"docker login\" has stored"},
 		},
-		Action: shown(s, user, registryLogins.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (none api.Login, err error) {
+		Action: shown(s, user, detailsOf(nouns.Logins), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (none api.Login, err error) {
 			registry, err := cluster.ParseRegistry(args[0])
 			if err != nil {
 				return none, err

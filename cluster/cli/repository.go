@@ -21,12 +21,11 @@ import (
 // generatedPassword matches the results of client.GeneratePassword.
 var generatedPassword = lazyregexp.New(`^\s*[A-Z2-7]{52}\s*$`)
 
-var repositories = noun[api.Repository]{
-	Noun:        nouns.Repositories,
+var repositories = declare(nouns.Repositories, noun{
 	example:     "offsite",
 	listUsage:   "List the repositories for backups",
 	removeUsage: "Stop using repositories; their backups stay stored",
-}
+})
 
 func repositoryFlags(password string, more ...cli.Flag) []cli.Flag {
 	file := func(name, usage string) cli.Flag {
@@ -117,7 +116,7 @@ up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default
 			if !run.IsSet("password-file") {
 				return terminal.Usage("--password-file is missing; name a new file, and a password is generated into it")
 			}
-			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
+			return shown(s, run.Bool("cluster"), detailsOf(nouns.Repositories), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
 				request := api.CreateRepository{Name: args[0], Address: args[1], Cluster: run.Bool("cluster")}
 				if _, err = s.prove(run, nil); err != nil { // before a password is generated
 					return r, err
@@ -163,7 +162,7 @@ func (s *session) updateRepository() *cli.Command {
 			&cli.BoolFlag{Name: "purge", Usage: "erase its deleted and expired backups now, and free their space"}),
 		BashComplete: s.complete(repositories),
 		Action: func(run *cli.Context) error {
-			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
+			return shown(s, run.Bool("cluster"), detailsOf(nouns.Repositories), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
 				request := api.UpdateRepository{TakeOver: run.Bool("take-over"), Purge: run.Bool("purge")}
 				if request.RepositorySettings, err = repositorySettings(run, nil); err != nil {
 					return r, err
@@ -184,7 +183,7 @@ func (s *session) updateRepository() *cli.Command {
 func (s *session) deleteRepository() *cli.Command {
 	n := repositories
 	return n.withNames(s, "delete", n.removeUsage, s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-		return each(ctx, c, n, args, n.Get, func(c *client.Client, ctx context.Context, ref string) (r api.Repository, err error) {
+		return each(ctx, c, n, args, nouns.Repositories.Get, func(c *client.Client, ctx context.Context, ref string) (r api.Repository, err error) {
 			if r, err = c.Repository(ctx, ref); err == nil {
 				err = c.DeleteRepository(ctx, r.ID)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -34,7 +35,7 @@ func (s *session) updateVolume() *cli.Command {
 			backupFlag(func(on bool) { request.Backup = &on }),
 			wait.limit(5*time.Minute, "longest `TIME` to wait"),
 		},
-		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (v api.Volume, err error) {
+		Action: shown(s, user, detailsOf(nouns.Volumes), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (v api.Volume, err error) {
 			if request.SizeMiB, err = parseSize(size); err != nil {
 				return v, err
 			}
@@ -85,7 +86,7 @@ and memory at its next start. For the instances of a service or job, change the 
 			&cli.BoolFlag{Name: "restart", Destination: &restart, Usage: "then restart it, if it is running"},
 			wait.limit(5*time.Minute, "longest `TIME` to wait for each step"),
 		},
-		Action: shown(s, user, instances.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Instance, error) {
+		Action: shown(s, user, detailsOf(nouns.Instances), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Instance, error) {
 			switch resize, label := request != (api.ResizeInstance{}), len(set)+len(remove) > 0; {
 			case label && (resize || restart): // one could be refused after the other has been applied
 				return api.Instance{}, terminal.Usage("labels cannot be combined with a size or --restart; use two commands")

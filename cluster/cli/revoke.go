@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/loginfile"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -74,7 +75,7 @@ func (s *session) revokeNode() *cli.Command {
 			revoke := func(c *client.Client, ctx context.Context, name string) (api.Node, error) {
 				return c.RevokeNode(ctx, name, force)
 			}
-			return each(ctx, c, nodes, args, (*client.Client).Node, revoke, showing(s, streams, nodes.DetailColumns()))
+			return each(ctx, c, nodes, args, (*client.Client).Node, revoke, showing(s, streams, detailsOf(nouns.Nodes)))
 		}),
 	})
 }

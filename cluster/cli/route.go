@@ -15,9 +15,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var routes = noun[api.Route]{Noun: nouns.Routes, example: "api.example.org/v1", listUsage: "List the hosts and paths of services"}
+var routes = declare(nouns.Routes, noun{example: "api.example.org/v1", listUsage: "List the hosts and paths of services"})
 
-var domains = noun[api.Domain]{Noun: nouns.Domains, example: "example.org", forOwners: true, listUsage: "List the domains that routes can use"}
+var domains = declare(nouns.Domains, noun{example: "example.org", forOwners: true, listUsage: "List the domains that routes can use"})
 
 func (s *session) createDomain() *cli.Command {
 	var wildcard bool
@@ -31,7 +31,7 @@ func (s *session) createDomain() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return terminal.Show(streams.Out, s.output, created, domains.DetailColumns())
+			return terminal.Show(streams.Out, s.output, created, detailsOf(nouns.Domains))
 		}),
 	})
 }
@@ -39,7 +39,7 @@ func (s *session) createDomain() *cli.Command {
 func (s *session) deleteDomain() *cli.Command {
 	var force bool
 	command := domains.withNames(s, "delete", "Delete domains, which ends their routes (owner)", s.owner(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-		doomed, err := found(ctx, c, domains, args, domains.Get)
+		doomed, err := found(ctx, c, domains, args, nouns.Domains.Get)
 		if err != nil {
 			return err
 		}

@@ -21,13 +21,12 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var secrets = noun[api.Secret]{
-	Noun:        nouns.Secrets,
+var secrets = declare(nouns.Secrets, noun{
 	argument:    "NAME",
 	example:     "db-password",
 	listUsage:   "List the tenant's secrets; their values are never shown",
 	removeUsage: "Delete secrets that nothing uses",
-}
+})
 
 func (s *session) createSecret() *cli.Command {
 	return s.secretCommand(&cli.Command{
@@ -59,7 +58,7 @@ func (s *session) secretCommand(command *cli.Command, store func(*client.Client,
 		&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the value, which is stored byte for byte"},
 		&cli.BoolFlag{Name: "stdin", Destination: &stdin, Usage: "read the value from standard input; a terminal does not echo it"},
 	}
-	command.Action = shown(s, user, secrets.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (none api.Secret, err error) {
+	command.Action = shown(s, user, detailsOf(nouns.Secrets), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (none api.Secret, err error) {
 		if file == "" && !stdin && s.templateIsFile() {
 			file, s.output.Template = s.output.Template, ""
 		}

@@ -11,13 +11,12 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var securityGroups = noun[api.SecurityGroup]{
-	Noun:        nouns.SecurityGroups,
+var securityGroups = declare(nouns.SecurityGroups, noun{
 	argument:    "GROUP",
 	example:     "db",
 	listUsage:   "List security groups, which `ciao apply` creates",
 	removeUsage: "Delete security groups that nothing uses",
-}
+})
 
 func (s *session) attachSecurityGroup() *cli.Command {
 	return s.memberCommand("attach", "Add an instance to a security group", (*client.Client).AttachSecurityGroup)
@@ -35,7 +34,7 @@ func (s *session) memberCommand(verb, usage string, change func(*client.Client, 
 		UsageText:    "  ciao " + verb + " security-group db vm-1",
 		Description:  "The instance keeps running. For a service or job, change security_groups in its workload.",
 		BashComplete: s.complete(securityGroups, instances),
-		Action: shown(s, user, terminal.Choose(instances.DetailColumns(), "name", "security groups"),
+		Action: shown(s, user, terminal.Choose(detailsOf(nouns.Instances), "name", "security groups"),
 			func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Instance, error) {
 				changed, err := change(c, ctx, args[0], args[1])
 				return changed, securityGroups.hint(ctx, c, args[0], err)

@@ -16,19 +16,17 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var services = noun[api.Service]{
-	Noun:      nouns.Services,
+var services = declare(nouns.Services, noun{
 	example:   "web",
 	listUsage: "List services and the progress of their updates",
-	survival:  func(s api.Service) client.SurvivalFilter { return client.SurvivalFilter{Service: s.ID} },
-}
+	survival:  nouns.OfAny(func(s api.Service) client.SurvivalFilter { return client.SurvivalFilter{Service: s.ID} }),
+})
 
-var projects = noun[nouns.Project]{
-	Noun:      nouns.Projects,
+var projects = declare(nouns.Projects, noun{
 	example:   "shop",
 	listUsage: "List the projects of services, jobs and volumes",
-	survival:  func(p nouns.Project) client.SurvivalFilter { return client.SurvivalFilter{Project: p.Name} },
-}
+	survival:  nouns.OfAny(func(p nouns.Project) client.SurvivalFilter { return client.SurvivalFilter{Project: p.Name} }),
+})
 
 func forceFlag(into *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "force", Destination: into, Usage: "allow discarding data that is on no volume, such as a VM's root disk"}
@@ -74,7 +72,7 @@ func (s *session) deleteService() *cli.Command {
 	var wait serviceWait
 	command := services.withNames(s, "delete", "Delete services, their instances and data outside volumes", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		if len(args) > 1 {
-			all, err := found(ctx, c, services, args, services.Get)
+			all, err := found(ctx, c, services, args, nouns.Services.Get)
 			if err != nil {
 				return fmt.Errorf("nothing was done: %w", err)
 			}
@@ -168,7 +166,7 @@ func (s *session) changeServices(verb, usage string, flags []cli.Flag, change se
 		do := func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
 			return change(ctx, c, ref, streams.Err)
 		}
-		return each(ctx, c, services, args, services.Get, do, func(changed []api.Service) error {
+		return each(ctx, c, services, args, nouns.Services.Get, do, func(changed []api.Service) error {
 			return s.changedServices(ctx, c, streams, wait, changed, rolledOut)
 		})
 	}))
@@ -191,5 +189,5 @@ func (s *session) changedServices(ctx context.Context, c *client.Client, streams
 			return err
 		}
 	}
-	return terminal.List(streams.Out, s.output, changed, services.ListColumns())
+	return terminal.List(streams.Out, s.output, changed, columnsOf(nouns.Services))
 }

@@ -12,7 +12,7 @@ import (
 type fetch[T any] func(*client.Client, context.Context, string) (T, error)
 
 // found are the things of these names, each once, and the errors of those that are not there.
-func found[T any](ctx context.Context, c *client.Client, n resource, names []string, one fetch[T]) (items []T, problem error) {
+func found[T any](ctx context.Context, c *client.Client, n *noun, names []string, one fetch[T]) (items []T, problem error) {
 	for _, name := range unique(names) {
 		item, err := one(c, ctx, name)
 		if err != nil {
@@ -26,7 +26,7 @@ func found[T any](ctx context.Context, c *client.Client, n resource, names []str
 
 // allThere wants every one of several names to be something before anything is done: a slip in one
 // must not leave half of the work done. One name needs no look.
-func allThere[T any](ctx context.Context, c *client.Client, n resource, names []string, one fetch[T]) error {
+func allThere[T any](ctx context.Context, c *client.Client, n *noun, names []string, one fetch[T]) error {
 	if len(names) < 2 {
 		return nil
 	}
@@ -40,7 +40,7 @@ func unique(names []string) []string { return terminal.Unique(names) }
 
 // each does the same to several things, all of which must be there, and shows those that it was
 // done to.
-func each[T any](ctx context.Context, c *client.Client, n resource, names []string, look fetch[T], do fetch[T], show func([]T) error) error {
+func each[T any](ctx context.Context, c *client.Client, n *noun, names []string, look fetch[T], do fetch[T], show func([]T) error) error {
 	if err := allThere(ctx, c, n, names, look); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func beginsWithNoun(args []string) bool {
 	return len(args) > 0 && strings.HasSuffix(args[0], "s") && otherTools().Resource(args[0]) != ""
 }
 
-var startedColumns = terminal.Columns("name, state, ports, id, reason", instances.Values)
+var startedColumns = terminal.Columns("name, state, ports, id, reason", nouns.Instances.Values)
 
 func (s *session) startFile() *cli.Command {
 	var wait waitFlags
@@ -124,7 +124,7 @@ ids and data, and nothing is deleted.`,
 			}
 			started, problem := startAgain(ctx, c, p.Existing, wait, streams)
 			started = append(started, p.Created...)
-			sorting.Sort(started, nouns.ByName(instances.Name))
+			sorting.Sort(started, nouns.ByName(nouns.Instances.Name))
 			if started, err = wait.until(ctx, c, streams, "active", started, client.Ready); err != nil {
 				return also(problem, err)
 			}

@@ -17,18 +17,16 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var snapshots = noun[api.Snapshot]{
-	Noun:        nouns.Snapshots,
+var snapshots = declare(nouns.Snapshots, noun{
 	example:     "before-upgrade",
 	listUsage:   "List the tenant's snapshots",
 	removeUsage: "Delete snapshots for good",
-}
+})
 
-var restores = noun[api.Restore]{
-	Noun:      nouns.Restores,
+var restores = declare(nouns.Restores, noun{
 	example:   "ID",
 	listUsage: "List unfinished and recent restores of data",
-}
+})
 
 // longFlags are the flags of a command that copies data.
 func (w *waitFlags) longFlags() []cli.Flag {
@@ -55,7 +53,7 @@ func (s *session) createSnapshot() *cli.Command {
 			&cli.StringFlag{Name: "instance", Destination: &request.Instance, Usage: "copy the volumes, root disk and VOLUME data of this `INSTANCE`"},
 			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "copy this `VOLUME`"},
 		}, wait.longFlags()...),
-		Action: shown(s, user, snapshots.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Snapshot, error) {
+		Action: shown(s, user, detailsOf(nouns.Snapshots), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Snapshot, error) {
 			if request.Name = strings.Join(args, ""); (request.Instance == "") == (request.Volume == "") {
 				return api.Snapshot{}, terminal.Usage("give either --instance or --volume")
 			}
@@ -73,7 +71,7 @@ func (s *session) createSnapshot() *cli.Command {
 }
 
 // rollbackData returns the command that rolls back an instance or a volume.
-func (s *session) rollbackData(of resource, example string, begin func(*client.Client, context.Context, string, api.Rollback) (api.Restore, error)) *cli.Command {
+func (s *session) rollbackData(of *noun, example string, begin func(*client.Client, context.Context, string, api.Rollback) (api.Restore, error)) *cli.Command {
 	var request api.Rollback
 	var wait waitFlags
 	return s.output.For(&cli.Command{
@@ -86,7 +84,7 @@ func (s *session) rollbackData(of resource, example string, begin func(*client.C
 			&cli.BoolFlag{Name: "discard", Destination: &request.Discard, Usage: "keep no snapshot of the replaced data"},
 			&cli.BoolFlag{Name: "retry", Destination: &request.Retry, Usage: "repeat a restore that has failed"},
 		}, wait.longFlags()...),
-		Action: shown(s, user, restores.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Restore, error) {
+		Action: shown(s, user, detailsOf(nouns.Restores), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Restore, error) {
 			if (request.To != "") == request.Retry {
 				return api.Restore{}, terminal.Usage("give either --to with a snapshot, a backup or latest, or --retry")
 			}

@@ -5,20 +5,18 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var sources = noun[api.Source]{
-	Noun:        nouns.Sources,
+var sources = declare(nouns.Sources, noun{
 	argument:    "PROJECT",
 	example:     "shop",
 	listUsage:   "List the projects whose files are stored",
 	removeUsage: "Forget the stored files of projects; their services stay",
-}
+})
 
 func (s *session) source() *cli.Command {
 	return &cli.Command{

@@ -16,13 +16,12 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var sshKeys = noun[api.SSHKey]{
-	Noun:        nouns.SSHKeys,
+var sshKeys = declare(nouns.SSHKeys, noun{
 	argument:    "NAME",
 	example:     "laptop",
 	listUsage:   "List the tenant's SSH keys",
 	removeUsage: "Delete SSH keys; instances that were created with them keep them",
-}
+})
 
 func (s *session) createSSHKey() *cli.Command {
 	var name string
@@ -36,7 +35,7 @@ func (s *session) createSSHKey() *cli.Command {
 			&cli.StringFlag{Name: "file", Destination: &name, Usage: "`FILE` with the public key"},
 			&cli.BoolFlag{Name: "stdin", Destination: &stdin, Usage: "read the public key from standard input"},
 		},
-		Action: shown(s, user, sshKeys.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.SSHKey, err error) {
+		Action: shown(s, user, detailsOf(nouns.SSHKeys), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.SSHKey, err error) {
 			if name == "" && !stdin && s.templateIsFile() {
 				name, s.output.Template = s.output.Template, ""
 			}

@@ -13,7 +13,7 @@ import (
 )
 
 // showSurvival prints what the death of a node would cost, below the details of items.
-func (n noun[T]) showSurvival(ctx context.Context, s *session, c *client.Client, out io.Writer, items []T) error {
+func (n *noun) showSurvival(ctx context.Context, s *session, c *client.Client, out io.Writer, items []any) error {
 	if n.survival == nil || s.output.Template != "" || s.output.Format != "table" {
 		return nil
 	}

@@ -14,13 +14,12 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var tenants = noun[api.Tenant]{
-	Noun:        nouns.Tenants,
+var tenants = declare(nouns.Tenants, noun{
 	example:     "blue",
 	operator:    true,
 	listUsage:   "List the tenants that you may act for",
 	removeUsage: "Delete tenants that have no instances, volumes or external IPs (operator)",
-}
+})
 
 func (s *session) createTenant() *cli.Command {
 	var request api.CreateTenant
@@ -32,7 +31,7 @@ func (s *session) createTenant() *cli.Command {
 			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &request.SubnetBits, Usage: "prefix `LENGTH` of its subnets, 16 to 29 (default 24)"},
 			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &request.PrivilegedContainers, Usage: "allow privileged containers, which can control their node"},
 		},
-		Action: shown(s, operator, tenants.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
+		Action: shown(s, operator, detailsOf(nouns.Tenants), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
 			switch {
 			case request.Name == "":
 				request.Name = args[0]
@@ -78,7 +77,7 @@ func (s *session) updateTenant() *cli.Command {
 			if update == (api.UpdateTenant{}) {
 				return terminal.Usage("nothing to change: use --name, --cidr-prefix-size, --create-privileged-containers or --require-second-factor")
 			}
-			return shown(s, operator, tenants.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
+			return shown(s, operator, detailsOf(nouns.Tenants), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
 				return updated(ctx, c, tenants, args[0], (*client.Client).Tenant, func(c *client.Client) (api.Tenant, error) { return c.UpdateTenant(ctx, args[0], update) })
 			})(run)
 		},

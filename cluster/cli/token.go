@@ -14,13 +14,12 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var tokens = noun[api.Token]{
-	Noun:        nouns.Tokens,
+var tokens = declare(nouns.Tokens, noun{
 	example:     "$(ciao list tokens -f '{{.id}}')",
 	operator:    true,
 	listUsage:   "List join tokens (operator)",
 	removeUsage: "Delete tokens, by id or text; joined machines are not affected (operator)",
-}
+})
 
 var newTokenColumns = terminal.Columns("join with, expires, id", map[string]func(api.Token) string{
 	"join with": func(t api.Token) string { return "sudo ciao join " + cmp.Or(t.Address, "HOST") + " " + t.Token },

@@ -74,7 +74,7 @@ func (s *session) updateQuota() *cli.Command {
 }
 
 // updated looks a resource up and changes it, unless somebody else changes it in between.
-func updated[T any](ctx context.Context, c *client.Client, n resource, name string, look fetch[T], change func(*client.Client) (T, error)) (T, error) {
+func updated[T any](ctx context.Context, c *client.Client, n *noun, name string, look fetch[T], change func(*client.Client) (T, error)) (T, error) {
 	c = c.Guarded()
 	if found, err := look(c, ctx, name); err != nil {
 		return found, n.hint(ctx, c, name, err)

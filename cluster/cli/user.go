@@ -16,14 +16,16 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var users = func() noun[api.User] {
-	n := noun[api.User]{
-		Noun:        nouns.Users,
-		example:     "ann@blue",
-		forOwners:   true,
-		listUsage:   "List users and their roles (owner)",
-		removeUsage: "Delete users; their sessions, API keys and certificates stop working (owner)",
-	}
+var users = declare(usersOfAnyTenant(), noun{
+	example:     "ann@blue",
+	forOwners:   true,
+	listUsage:   "List users and their roles (owner)",
+	removeUsage: "Delete users; their sessions, API keys and certificates stop working (owner)",
+})
+
+// usersOfAnyTenant returns the noun of users, which also finds names such as ann@blue.
+func usersOfAnyTenant() nouns.Noun[api.User] {
+	n := nouns.Users
 	n.Get = func(c *client.Client, ctx context.Context, ref string) (api.User, error) {
 		return forUser(c, ref).User(ctx, ref)
 	}
@@ -31,7 +33,7 @@ var users = func() noun[api.User] {
 		return forUser(c, ref).DeleteUser(ctx, ref)
 	}
 	return n
-}()
+}
 
 // tenantIn returns the tenant of a name such as ann@blue, or "". The domain of an e-mail address
 // has a dot, so it is not a tenant.
@@ -116,7 +118,7 @@ func (s *session) updateUser() *cli.Command {
 		if err != nil {
 			return users.hint(ctx, c, args[0], err)
 		}
-		return terminal.Show(streams.Out, s.output, changed, users.DetailColumns())
+		return terminal.Show(streams.Out, s.output, changed, detailsOf(nouns.Users))
 	})
 	return s.output.For(&cli.Command{
 		Name:      "user",

@@ -15,12 +15,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var volumes = noun[api.Volume]{
-	Noun:        nouns.Volumes,
+var volumes = declare(nouns.Volumes, noun{
 	example:     "data",
 	listUsage:   "List the tenant's volumes",
 	removeUsage: "Delete detached volumes",
-}
+})
 
 func (s *session) createVolume() *cli.Command {
 	var request api.CreateVolume
@@ -41,7 +40,7 @@ func (s *session) createVolume() *cli.Command {
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
 			backupFlag(func(on bool) { request.NoBackup = !on }),
 		}, append(wait.longFlags(), old.Flags()...)...),
-		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.Volume, err error) {
+		Action: shown(s, user, detailsOf(nouns.Volumes), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.Volume, err error) {
 			request.Name = strings.Join(args, "") // one at most
 			if err := old.Apply(&request, &wanted, streams.Err); err != nil {
 				return created, err
@@ -95,7 +94,7 @@ Containers and processes must be stopped.`,
 			&cli.BoolFlag{Name: "shared", Destination: &request.Shared, Usage: "let other containers and processes have it, too"},
 			&cli.StringFlag{Name: "mode", Destination: &mode, Action: terminal.NotEmpty("mode"), Usage: "access `MODE`: rw (default), or ro for --read-only"},
 		}, wait.flags()...),
-		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
+		Action: shown(s, user, detailsOf(nouns.Volumes), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
 			switch {
 			case mode != "" && mode != "rw" && mode != "ro":
 				return api.Volume{}, terminal.Usage("--mode is %q; use rw or ro", mode)
@@ -126,7 +125,7 @@ be stopped. A shared volume is detached from all its instances.`,
 					return c.AwaitVolume(ctx, detached.ID, cluster.VolumeAvailable)
 				})
 			}
-			return each(ctx, c, volumes, args, (*client.Client).Volume, detach, showing(s, streams, volumes.DetailColumns()))
+			return each(ctx, c, volumes, args, (*client.Client).Volume, detach, showing(s, streams, detailsOf(nouns.Volumes)))
 		}),
 	})
 }

@@ -16,12 +16,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var workloads = noun[api.Workload]{
-	Noun:        nouns.Workloads,
+var workloads = declare(nouns.Workloads, noun{
 	example:     "web",
 	listUsage:   "List the tenant's workloads and public workloads",
 	removeUsage: "Delete workloads that no instance uses",
-}
+})
 
 func (s *session) createWorkload() *cli.Command {
 	var dry bool
@@ -76,9 +75,9 @@ func (s *session) createWorkload() *cli.Command {
 					return err
 				}
 				if len(created) > 1 {
-					return terminal.List(streams.Out, s.output, created, workloads.ListColumns())
+					return terminal.List(streams.Out, s.output, created, columnsOf(nouns.Workloads))
 				}
-				return terminal.Show(streams.Out, s.output, created[0], workloads.DetailColumns())
+				return terminal.Show(streams.Out, s.output, created[0], detailsOf(nouns.Workloads))
 			})(run)
 		},
 	})

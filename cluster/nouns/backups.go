@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -94,7 +94,7 @@ var DeletedBackups = Noun[api.Backup]{
 // expiredArchives names the archives that expired last.
 func expiredArchives(r api.Repository) string {
 	const most = 8
-	ids := slices.SortedFunc(maps.Keys(r.Expired), func(a, b string) int { return cmp.Or(r.Expired[b].Compare(r.Expired[a]), cmp.Compare(a, b)) })
+	ids := sorting.Sorted(maps.Keys(r.Expired), func(a, b string) int { return cmp.Or(r.Expired[b].Compare(r.Expired[a]), cmp.Compare(a, b)) })
 	var texts []string
 	for _, id := range ids[:min(len(ids), most)] {
 		texts = append(texts, fmt.Sprintf("%.8s (expired %s ago)", id, Age(r.Expired[id])))

@@ -15,7 +15,7 @@ func TestContainerKeysAreShownOnlyIfSet(t *testing.T) {
 		Ulimits: map[string]cluster.Ulimit{"nofile": {Soft: 64, Hard: -1}},
 		Health:  &cluster.Health{FromImage: true, Retries: 5},
 	}}
-	err := terminal.Show(&out, terminal.Output{Format: "table"}, w, Workloads.DetailColumns())
+	err := terminal.Show(&out, terminal.Output{Format: "table"}, any(w), Erase(Workloads).DetailColumns())
 	if text := out.String(); err != nil || strings.Contains(text, "read only") || strings.Contains(text, "sysctls") ||
 		!strings.Contains(text, "nofile=64:unlimited\n") || !strings.Contains(text, "the image's HEALTHCHECK; retries 5\n") {
 		t.Errorf("%v:\n%s", err, text)

@@ -60,7 +60,7 @@ func (n Names) Replace(text string) string {
 
 // NamesIn looks up the ids in the referring columns of rows, with one request or none. If that
 // fails, as with older controllers, the ids stay.
-func NamesIn[T any](ctx context.Context, c *client.Client, columns []terminal.Column[T], rows [][]string) Names {
+func NamesIn(ctx context.Context, c *client.Client, columns []terminal.Column[any], rows [][]string) Names {
 	ids := map[string]bool{}
 	for j, column := range columns {
 		if !Refers(column.Title) {

@@ -5,6 +5,7 @@ package nouns
 import (
 	"cmp"
 	"context"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -14,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// Noun declares a kind of resource.
+// Noun declares a kind of resource. Its methods are those of [Any].
 type Noun[T any] struct {
 	Plural string // as in commands and URLs, such as ssh-keys
 
@@ -41,8 +42,59 @@ type Noun[T any] struct {
 	Remove func(*client.Client, context.Context, string) error // nil if there is no plain deletion
 }
 
+// Any is a noun whose items have the type any. It has all the logic, because Go would compile each
+// method of Noun again for every noun, in every package that uses it.
+type Any struct {
+	Noun[any]
+	item reflect.Type
+}
+
+// Erase returns a noun without its item type.
+func Erase[T any](n Noun[T]) *Any {
+	erased := Noun[any]{
+		Plural: n.Plural, Columns: n.Columns, Details: n.Details, Optional: n.Optional, Extra: n.Extra, Remove: n.Remove,
+		Name: OfAny(n.Name), Tenant: OfAny(n.Tenant), Attention: OfAny(n.Attention),
+		Values: map[string]func(any) string{}, Keys: map[string]func(any) int64{},
+
+		List: func(c *client.Client, ctx context.Context) ([]any, error) {
+			items, err := n.List(c, ctx)
+			return Items(items), err
+		},
+		Get: func(c *client.Client, ctx context.Context, ref string) (any, error) { return n.Get(c, ctx, ref) },
+	}
+	if n.Order != nil {
+		erased.Order = func(a, b any) int { return n.Order(a.(T), b.(T)) }
+	}
+	for title, value := range n.Values {
+		erased.Values[title] = OfAny(value)
+	}
+	for title, key := range n.Keys {
+		erased.Keys[title] = OfAny(key)
+	}
+	return &Any{erased, reflect.TypeFor[T]()}
+}
+
+// OfAny adapts a function of items to an erased noun. It returns nil for nil.
+//
+//go:noinline
+func OfAny[T, R any](f func(T) R) func(any) R {
+	if f == nil {
+		return nil
+	}
+	return func(item any) R { return f(item.(T)) }
+}
+
+// Items converts items for an erased noun.
+func Items[T any](items []T) []any {
+	erased := make([]any, len(items))
+	for i, item := range items {
+		erased[i] = item
+	}
+	return erased
+}
+
 // Singular returns the noun as in commands, such as ssh-key.
-func (n Noun[T]) Singular() string { return Singular(n.Plural) }
+func (n *Any) Singular() string { return Singular(n.Plural) }
 
 // Singular undoes cluster.Plural.
 func Singular(plural string) string {
@@ -52,21 +104,26 @@ func Singular(plural string) string {
 	return strings.TrimSuffix(plural, "s")
 }
 
+// ColumnsNamed returns the columns with these titles, which commas separate.
+func (n *Any) ColumnsNamed(titles string) []terminal.Column[any] {
+	return terminal.ColumnsOf(n.item, titles, n.Values)
+}
+
 // ListColumns returns the columns of a list.
-func (n Noun[T]) ListColumns() []terminal.Column[T] { return terminal.Columns(n.Columns, n.Values) }
+func (n *Any) ListColumns() []terminal.Column[any] { return n.ColumnsNamed(n.Columns) }
 
 // ColumnsFor returns the columns of a list of these items.
-func (n Noun[T]) ColumnsFor(items []T) []terminal.Column[T] {
+func (n *Any) ColumnsFor(items []any) []terminal.Column[any] {
 	columns := n.ListColumns()
-	if n.Extra != "" && slices.ContainsFunc(items, func(item T) bool { return n.Values[n.Extra](item) != "" }) {
-		return slices.Insert(columns, len(columns)-1, terminal.Columns(n.Extra, n.Values)...)
+	if n.Extra != "" && slices.ContainsFunc(items, func(item any) bool { return n.Values[n.Extra](item) != "" }) {
+		return slices.Insert(columns, len(columns)-1, n.ColumnsNamed(n.Extra)...)
 	}
 	return columns
 }
 
 // DetailColumns returns the fields that are shown of one item.
-func (n Noun[T]) DetailColumns() []terminal.Column[T] {
-	columns := terminal.Columns(cmp.Or(n.Details, n.Columns), n.Values)
+func (n *Any) DetailColumns() []terminal.Column[any] {
+	columns := n.ColumnsNamed(cmp.Or(n.Details, n.Columns))
 	for i, column := range columns {
 		columns[i].Optional = slices.Contains(strings.Split(n.Optional, ", "), column.Title)
 	}

@@ -29,9 +29,18 @@ var identifyingColumns = []string{"id", "image", "address", "external ips"}
 // minOpaqueWord is the length from which a word is also looked for in identifiers.
 const minOpaqueWord = 6
 
+// Select is [Any.Select] for typed items.
+func Select[T any](ctx context.Context, c *client.Client, n Noun[T], items []T, q client.Query) (page []T, total int, err error) {
+	selected, total, err := Erase(n).Select(ctx, c, Items(items), q)
+	for _, item := range selected {
+		page = append(page, item.(T))
+	}
+	return page, total, err
+}
+
 // Select searches and sorts items, and returns the requested page and the number of matches. It
 // reorders items. Ids count as the names that people see; c is asked for those if q needs them.
-func (n Noun[T]) Select(ctx context.Context, c *client.Client, items []T, q client.Query) (page []T, total int, err error) {
+func (n *Any) Select(ctx context.Context, c *client.Client, items []any, q client.Query) (page []any, total int, err error) {
 	title, descending, err := n.SortColumn(q.Sort)
 	if err != nil {
 		return nil, 0, err
@@ -56,7 +65,7 @@ func (n Noun[T]) Select(ctx context.Context, c *client.Client, items []T, q clie
 
 // SortColumn parses the Sort of a query: a column's title, in which hyphens or underscores may
 // stand for spaces, after a minus for descending order.
-func (n Noun[T]) SortColumn(sort string) (title string, descending bool, err error) {
+func (n *Any) SortColumn(sort string) (title string, descending bool, err error) {
 	title, descending = strings.CutPrefix(strings.ToLower(sort), "-")
 	title = strings.NewReplacer("-", " ", "_", " ").Replace(title)
 	if title == "name" && !n.Has(title) { // such as an external IP's address
@@ -70,25 +79,25 @@ func (n Noun[T]) SortColumn(sort string) (title string, descending bool, err err
 }
 
 // Has reports whether the noun has a column, in lists or in details.
-func (n Noun[T]) Has(title string) bool {
+func (n *Any) Has(title string) bool {
 	return slices.Contains(strings.Split(n.Columns+", "+cmp.Or(n.Details, n.Columns), ", "), title)
 }
 
 // search returns the items in whose name or columns every word occurs.
-func (n Noun[T]) search(ctx context.Context, c *client.Client, items []T, words []string) []T {
+func (n *Any) search(ctx context.Context, c *client.Client, items []any, words []string) []any {
 	columns := n.ListColumns()
 	for _, title := range identifyingColumns {
 		if n.Has(title) && !slices.Contains(strings.Split(n.Columns, ", "), title) {
-			columns = append(columns, terminal.Columns(title, n.Values)...)
+			columns = append(columns, n.ColumnsNamed(title)...)
 		}
 	}
 	if n.Has("tenant") && slices.ContainsFunc(items, n.otherTenant()) {
-		columns = append(columns, terminal.Columns("tenant", n.Values)...)
+		columns = append(columns, n.ColumnsNamed("tenant")...)
 	}
-	columns = slices.DeleteFunc(columns, func(c terminal.Column[T]) bool { return slices.Contains(timeColumns, c.Title) })
+	columns = slices.DeleteFunc(columns, func(c terminal.Column[any]) bool { return slices.Contains(timeColumns, c.Title) })
 	rows := Cells(items, columns)
 	names := NamesIn(ctx, c, columns, rows)
-	var found []T
+	var found []any
 	for i, item := range items {
 		plain, opaque := n.Name(item), ""
 		for j, cell := range rows[i] {
@@ -113,24 +122,24 @@ func (n Noun[T]) search(ctx context.Context, c *client.Client, items []T, words 
 }
 
 // otherTenant returns a test that is true once it has seen items of two tenants.
-func (n Noun[T]) otherTenant() func(T) bool {
-	tenant, first := terminal.Columns("tenant", n.Values)[0].Value, ""
-	return func(item T) bool {
+func (n *Any) otherTenant() func(any) bool {
+	tenant, first := n.ColumnsNamed("tenant")[0].Value, ""
+	return func(item any) bool {
 		first = cmp.Or(first, tenant(item))
 		return tenant(item) != first && tenant(item) != ""
 	}
 }
 
 // sorted sorts by one column. Items with equal values keep their order.
-func (n Noun[T]) sorted(ctx context.Context, c *client.Client, items []T, title string, descending bool) []T {
+func (n *Any) sorted(ctx context.Context, c *client.Client, items []any, title string, descending bool) []any {
 	type keyed struct {
-		item    T
+		item    any
 		number  int64
 		address netip.Addr
 		amount  float64
 		text    string
 	}
-	columns := terminal.Columns(title, n.Values)
+	columns := n.ColumnsNamed(title)
 	rows := Cells(items, columns)
 	names := NamesIn(ctx, c, columns, rows)
 	exact := n.exactKey(title)
@@ -166,7 +175,7 @@ func (n Noun[T]) sorted(ctx context.Context, c *client.Client, items []T, title 
 }
 
 // exactKey returns the number by which a column is sorted, or nil if its text is exact enough.
-func (n Noun[T]) exactKey(title string) func(T) int64 {
+func (n *Any) exactKey(title string) func(any) int64 {
 	if key := n.Keys[title]; key != nil {
 		return key
 	}
@@ -175,24 +184,26 @@ func (n Noun[T]) exactKey(title string) func(T) int64 {
 	case at == nil:
 		return nil
 	case title == "age" || title == "seen": // the later the time, the smaller the age
-		return func(item T) int64 { return -at(item).UnixMicro() }
+		return func(item any) int64 { return -at(item).UnixMicro() }
 	}
-	return func(item T) int64 { return at(item).UnixMicro() }
+	return func(item any) int64 { return at(item).UnixMicro() }
 }
 
 // Time returns the time that a column shows or is computed from, or nil for other columns.
-func (n Noun[T]) Time(title string) func(T) time.Time {
+func (n *Any) Time(title string) func(any) time.Time {
 	name := cmp.Or(map[string]string{"age": "created", "valid for": "expires"}[title], strings.ReplaceAll(title, " ", "_"))
-	for _, field := range reflect.VisibleFields(reflect.TypeFor[T]()) {
+	for _, field := range reflect.VisibleFields(n.item) {
 		if own, _, _ := strings.Cut(field.Tag.Get("json"), ","); own == name && field.Type == reflect.TypeFor[time.Time]() {
-			return func(item T) time.Time { return reflect.ValueOf(item).FieldByIndex(field.Index).Interface().(time.Time) }
+			return func(item any) time.Time {
+				return reflect.ValueOf(item).FieldByIndex(field.Index).Interface().(time.Time)
+			}
 		}
 	}
 	return nil
 }
 
 // Cells returns the text of each column for each item.
-func Cells[T any](items []T, columns []terminal.Column[T]) [][]string {
+func Cells(items []any, columns []terminal.Column[any]) [][]string {
 	rows := make([][]string, len(items))
 	for i, item := range items {
 		rows[i] = make([]string, len(columns))

@@ -2,7 +2,6 @@ package nouns
 
 import (
 	"net/netip"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -14,7 +13,7 @@ import (
 // selected returns the names on a page, and the total after a slash.
 func selected[T any](t *testing.T, n Noun[T], items []T, q client.Query) string {
 	t.Helper()
-	page, total, err := n.Select(t.Context(), nil, slices.Clone(items), q)
+	page, total, err := Select(t.Context(), nil, n, items, q)
 	if err != nil {
 		return err.Error()
 	}

@@ -12,22 +12,22 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var apiKeyPages = nounPages[api.APIKey]{
-	Noun:       nouns.APIKeys,
-	word:       "API key",
-	clusterToo: true,
-	about:      "An API key lets a CI job or a script use ciao without a certificate. It expires, and can be revoked at any time.",
-	create:     "Create API key",
-	watch:      []string{api.ChangeUser}, // a key depends on its creator
+var apiKeyPages = pagesOf(nouns.APIKeys, nounPages{
+	word:        "API key",
+	clusterToo:  true,
+	about:       "An API key lets a CI job or a script use ciao without a certificate. It expires, and can be revoked at any time.",
+	create:      "Create API key",
+	watch:       []string{api.ChangeUser}, // a key depends on its creator
+	deleteVerb:  "Revoke",
+	deleteInRow: true,
+}, itemHooks[api.APIKey]{
 	buttons: func(r *request, key api.APIKey) []button {
 		return []button{{Label: "Audit log", Path: r.Path("audit") + "?user=api-key/" + key.Name, operation: "list-audit"}}
 	},
-	deleteVerb:  "Revoke",
-	deleteInRow: true,
 	loss: func(key api.APIKey) string {
 		return "Programs that use this key are refused from now on. Last use: " + ago(key.Seen) + "."
 	},
-}
+})
 
 func (s *Site) apiKeyRoutes() {
 	apiKeyPages.register(s)

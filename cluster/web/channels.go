@@ -9,12 +9,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var channelPages = nounPages[api.Channel]{
-	Noun:       nouns.Channels,
+var channelPages = pagesOf(nouns.Channels, nounPages{
 	word:       "channel",
 	clusterToo: true,
 	about:      "A channel gets a message by mail, chat or webhook when something needs attention, and when it no longer does.",
 	create:     "Add channel",
+}, itemHooks[api.Channel]{
 	buttons: func(r *request, c api.Channel) []button {
 		path := r.Path("channels", c.ID) + "/"
 		return []button{
@@ -23,7 +23,7 @@ var channelPages = nounPages[api.Channel]{
 		}
 	},
 	loss: func(api.Channel) string { return "It gets no more messages, and its address is forgotten." },
-}
+})
 
 func (s *Site) channelRoutes() {
 	channelPages.register(s)
@@ -60,7 +60,7 @@ func updateChannelForm(r *request) (page, error) {
 	if err = cmp.Or(r.need("update-channel"), err); err != nil {
 		return page{}, err
 	}
-	command := channelPages.commandFor(r, c, "update", "channel", c.ID, "--address-file", "FILE")
+	command := channelPages.untyped.commandFor(r, c, "update", "channel", c.ID, "--address-file", "FILE")
 	return channelForm{Channel: c, Recipients: strings.Join(c.To, ", ")}.page(channelPages.itemForm(r, "edit", c, command, nil)), nil
 }
 

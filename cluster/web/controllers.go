@@ -8,16 +8,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var controllerPages = nounPages[api.Controller]{
-	Noun:        nouns.Controllers,
+var controllerPages = pagesOf(nouns.Controllers, nounPages{
 	word:        "controller",
 	clusterOnly: true,
 	create:      "Promote nodes",
 	creation:    "promote-nodes",
-	buttons:     controllerButtons,
-}
+}, itemHooks[api.Controller]{
+	buttons: controllerButtons,
+})
 
 func (s *Site) controllerRoutes() {
 	controllerPages.register(s)
@@ -59,7 +60,7 @@ func promotionForm(r *request) (page, error) {
 	nodes = slices.DeleteFunc(nodes, func(n api.Node) bool {
 		return n.State == cluster.NodeMissing || slices.ContainsFunc(controllers, func(c api.Controller) bool { return c.ID == n.ID })
 	})
-	slices.SortFunc(nodes, nouns.ByName(nodeName))
+	sorting.Sort(nodes, nouns.ByName(nodeName))
 	names := mapped(r.chosen(nodes), nodeName)
 	if len(names) == 0 {
 		names = []string{"NODE"}
@@ -110,7 +111,7 @@ func demoteController(r *request) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	name := controllerPages.Name(c)
+	name := controllerPages.untyped.Name(c)
 	if !r.confirmed() {
 		return r.confirm(confirmation{
 			Title: "Demote " + name + "?",

@@ -29,7 +29,7 @@ func convertVolumeForm(r *request) (page, error) {
 		return page{}, err
 	}
 	v, err := volumePages.get(r)
-	name, to, where := volumePages.Name(v), cluster.StorageCeph, "Ceph"
+	name, to, where := volumePages.untyped.Name(v), cluster.StorageCeph, "Ceph"
 	if v.Storage == to {
 		to, where = cluster.StorageLocal, "local storage"
 	}

@@ -12,27 +12,27 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var snapshotPages = nounPages[api.Snapshot]{
-	Noun:     nouns.Snapshots,
-	word:     "snapshot",
-	about:    "A snapshot is a copy of an instance's or a volume's data at one instant. Take one on the page of a volume, or on an instance's tab Data.",
-	columns:  "name, state, of, size, age",
+var snapshotPages = pagesOf(nouns.Snapshots, nounPages{
+	word:    "snapshot",
+	about:   "A snapshot is a copy of an instance's or a volume's data at one instant. Take one on the page of a volume, or on an instance's tab Data.",
+	columns: "name, state, of, size, age",
+	watch:   []string{api.ChangeMove},
+}, itemHooks[api.Snapshot]{
 	progress: func(s api.Snapshot) cluster.CopyProgress { return s.Progress },
-	watch:    []string{api.ChangeMove},
 	buttons: func(r *request, s api.Snapshot) []button {
 		if s.State != cluster.CopyReady {
 			return nil
 		}
 		return append(copyOfSnapshot(s).buttons(r), moveButton(r, "snapshots", s.ID, s.Node, s.Move)...)
 	},
-}
+})
 
-var backupPages = nounPages[api.Backup]{
-	Noun:     nouns.Backups,
-	word:     "backup",
-	tabs:     backupTabs,
-	about:    "A backup is an encrypted copy of an instance's or a volume's data in a repository, so it survives the loss of a node or of the cluster.",
-	columns:  "name, state, of, repository, size, age",
+var backupPages = pagesOf(nouns.Backups, nounPages{
+	word:    "backup",
+	tabs:    backupTabs,
+	about:   "A backup is an encrypted copy of an instance's or a volume's data in a repository, so it survives the loss of a node or of the cluster.",
+	columns: "name, state, of, repository, size, age",
+}, itemHooks[api.Backup]{
 	progress: func(b api.Backup) cluster.CopyProgress { return b.Progress },
 	buttons:  func(r *request, b api.Backup) []button { return copyOfBackup(b).buttons(r) },
 	fixed:    func(b api.Backup) bool { return b.Managed || b.Tenant == "" },
@@ -42,7 +42,7 @@ var backupPages = nounPages[api.Backup]{
 		}
 		return "It stays in repository " + b.RepositoryName + " for seven days, during which you can undelete it from Deleted backups."
 	},
-}
+})
 
 // backupTabs are the lists that share the navigation's entry Backups.
 var backupTabs = []string{"backups", "repositories", "restores", "deleted-backups"}

@@ -38,7 +38,7 @@ func containerForm(r *request) (page, error) {
 	}
 	detached, err := r.detachedData(api.Workload{Kind: cluster.KindContainer})
 	p.Data, p.Command = containerData{form, detached}, r.containerCommand()
-	p.watch = append(p.watch, nouns.Secrets.Singular())
+	p.watch = append(p.watch, nouns.Singular(nouns.Secrets.Plural))
 	return p, err
 }
 

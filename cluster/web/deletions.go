@@ -7,26 +7,26 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var deletionPages = nounPages[api.Deletion]{
-	Noun:    nouns.Deletions,
-	word:    "deletion",
-	words:   "deleted data",
-	prefix:  "Deleted ",
-	byID:    true,
-	about:   "Deleted volumes, root disks and `VOLUME` directories appear here for as long as the cluster keeps them, and can be undeleted.",
-	columns: "name, type, data, size, deleted, expires",
+var deletionPages = pagesOf(nouns.Deletions, nounPages{
+	word:        "deletion",
+	words:       "deleted data",
+	prefix:      "Deleted ",
+	byID:        true,
+	about:       "Deleted volumes, root disks and `VOLUME` directories appear here for as long as the cluster keeps them, and can be undeleted.",
+	columns:     "name, type, data, size, deleted, expires",
+	deleteVerb:  "Purge",
+	deleteInRow: true,
+}, itemHooks[api.Deletion]{
 	buttons: func(r *request, d api.Deletion) []button {
 		if r.Tenant.ID == "" {
 			return nil
 		}
 		return []button{{Label: "Undelete…", Path: r.Path("deletions", d.ID, "undelete"), Class: "primary", operation: "undelete-" + d.Type}}
 	},
-	deleteVerb:  "Purge",
-	deleteInRow: true,
 	loss: func(d api.Deletion) string {
 		return "The data of this " + d.Type + ", which was deleted " + ago(d.Deleted) + ", is erased now. This cannot be undone."
 	},
-}
+})
 
 func (s *Site) deletionRoutes() {
 	deletionPages.register(s)

@@ -11,23 +11,23 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var externalIPPages = nounPages[api.ExternalIP]{
-	Noun:    nouns.ExternalIPs,
-	word:    "external IP",
-	about:   "An external IP makes an instance or a service reachable from outside, at an address that you can move to another one.",
-	example: []string{"create", "external-ip"},
-	create:  "Get external IP",
+var externalIPPages = pagesOf(nouns.ExternalIPs, nounPages{
+	word:       "external IP",
+	about:      "An external IP makes an instance or a service reachable from outside, at an address that you can move to another one.",
+	example:    []string{"create", "external-ip"},
+	create:     "Get external IP",
+	deleteVerb: "Release",
+}, itemHooks[api.ExternalIP]{
 	buttons: func(r *request, e api.ExternalIP) []button {
 		if target := cmp.Or(e.InstanceID, e.ServiceID); target != "" {
 			return []button{{Label: "Detach", Path: r.Path("external-ips", e.Address.String(), "detach") + "?from=" + target, Post: true, operation: "detach-external-ip"}}
 		}
 		return []button{{Label: "Attach", Path: r.Path("external-ips", e.Address.String(), "attach"), Class: "primary", operation: "attach-external-ip"}}
 	},
-	deleteVerb: "Release",
 	loss: func(e api.ExternalIP) string {
 		return "The address returns to the pool " + e.Pool + ", and another tenant may get it. Remove DNS records that point to it first."
 	},
-}
+})
 
 func (s *Site) externalIPRoutes() {
 	externalIPPages.register(s)

@@ -10,8 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var grantPages = nounPages[api.Grant]{
-	Noun:     nouns.Grants,
+var grantPages = pagesOf(nouns.Grants, nounPages{
 	word:     "grant",
 	about:    "With a grant, an operator lets a tenant's containers use a directory or a device of a node, such as a media library or a GPU.",
 	example:  []string{"create", "grant", "--help"},
@@ -19,11 +18,12 @@ var grantPages = nounPages[api.Grant]{
 	watch:    []string{api.ChangeInstance, "service", api.ChangeJob},
 	omit:     []string{"nodes", "mount points", "used by", "warnings"},
 	template: "grant.html",
+}, itemHooks[api.Grant]{
 	buttons: func(r *request, g api.Grant) []button {
 		return []button{{Label: "Change nodes", Path: r.Path("grants", g.Name, "edit"), operation: "update-grant"}}
 	},
 	loss: func(api.Grant) string { return "The tenant can no longer use it. No file on its nodes is changed." },
-}
+})
 
 func (s *Site) grantRoutes() {
 	grantPages.register(s)

@@ -11,12 +11,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var imagePages = nounPages[api.Image]{
-	Noun:    nouns.Images,
+var imagePages = pagesOf(nouns.Images, nounPages{
 	word:    "image",
 	about:   "Upload a VM disk or a container image to start instances from it. Images in a registry need no upload.",
 	example: []string{"create", "image", "debian", "--file", "debian-12.qcow2"},
 	create:  "Upload image",
+}, itemHooks[api.Image]{
 	buttons: func(r *request, i api.Image) []button {
 		var buttons []button
 		if r.Tenant.ID != "" && i.State == cluster.ImageActive && i.Visibility != cluster.Internal && i.Format.Suits(cluster.KindContainer) {
@@ -36,7 +36,7 @@ var imagePages = nounPages[api.Image]{
 		}
 		return "Its content is removed from the cluster. To get it back, you need its file."
 	},
-}
+})
 
 func (s *Site) imageRoutes() {
 	imagePages.register(s)
@@ -64,7 +64,7 @@ func newImageForm(r *request) (page, error) {
 	if image.Visibility == cluster.Public {
 		words = append(words, "--visibility", "public")
 	}
-	p, err := imagePages.newForm(r, "Upload an image", imagePages.commandFor(r, image, words...), map[string]any{"Left": r.quotaLeft(api.QuotaImages)})
+	p, err := imagePages.newForm(r, "Upload an image", imagePages.untyped.commandFor(r, image, words...), map[string]any{"Left": r.quotaLeft(api.QuotaImages)})
 	p.Assets, p.watch = []string{"upload.js"}, nil // the script owns the form
 	if r.Value("for") == "vm" {
 		p.Section, p.Crumbs = "instances", []link{{Title: "Create a virtual machine", Path: r.Path("create", "vm")}}
@@ -82,7 +82,7 @@ func checkUpload(r *request) (outcome, error) {
 	if !cluster.ValidImageName(wanted.Name) {
 		return outcome{}, cluster.Problems{{Path: "name", Problem: "use 1 to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at both ends"}}
 	}
-	held, err := imagePages.clientFor(r, wanted).Image(r.Context(), wanted.Name)
+	held, err := imagePages.untyped.clientFor(r, wanted).Image(r.Context(), wanted.Name)
 	switch {
 	case err != nil && !errors.Is(err, cluster.ErrNotFound):
 		return outcome{}, err
@@ -116,8 +116,8 @@ func renameImageForm(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	words := append([]string{"update", "image", imagePages.ref(image), "--name", argument(r.text("name"), "NAME")}, flags("--former", r.text("former"))...)
-	return imagePages.itemForm(r, "rename", image, imagePages.commandFor(r, image, words...), image), nil
+	words := append([]string{"update", "image", imagePages.untyped.ref(image), "--name", argument(r.text("name"), "NAME")}, flags("--former", r.text("former"))...)
+	return imagePages.itemForm(r, "rename", image, imagePages.untyped.commandFor(r, image, words...), image), nil
 }
 
 func renameImage(r *request) (outcome, error) {
@@ -125,6 +125,6 @@ func renameImage(r *request) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	renamed, err := imagePages.clientFor(r, image).UpdateImage(r.Context(), image.ID, api.UpdateImage{Name: r.text("name"), Former: r.text("former")})
+	renamed, err := imagePages.untyped.clientFor(r, image).UpdateImage(r.Context(), image.ID, api.UpdateImage{Name: r.text("name"), Former: r.text("former")})
 	return imagePages.done(r, renamed, "was renamed from "+image.Name), err
 }

@@ -5,19 +5,19 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var domainPages = nounPages[api.Domain]{
-	Noun:     nouns.Domains,
+var domainPages = pagesOf(nouns.Domains, nounPages{
 	word:     "domain",
 	byID:     true, // several tenants may claim one name
 	about:    "A domain lets this tenant's routes use a DNS name, and all names below it. An owner proves it with a TXT record, or an operator grants it.",
 	example:  []string{"create", "domain", "example.org"},
 	create:   "Add domain",
 	watch:    []string{"route"},
-	loss:     lossOfDomain,
 	omit:     []string{"record", "value"},
 	template: "domain.html",
-	more:     func(r *request, _ api.Domain) (any, error) { return r.Client.Ingress(r.Context()) },
-}
+}, itemHooks[api.Domain]{
+	loss: lossOfDomain,
+	more: func(r *request, _ api.Domain) (any, error) { return r.Client.Ingress(r.Context()) },
+})
 
 func lossOfDomain(d api.Domain) string {
 	if d.State == api.DomainPending {

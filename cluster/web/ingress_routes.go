@@ -10,8 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var routePages = nounPages[api.Route]{
-	Noun:     linkedRoutes(),
+var routePages = pagesOf(linkedRoutes(), nounPages{
 	word:     "route",
 	byID:     true, // two services may ask for one host and path
 	about:    "A route serves a service over HTTPS at a host name, with a certificate that the cluster renews.",
@@ -20,10 +19,11 @@ var routePages = nounPages[api.Route]{
 	creation: "set-routes",
 	columns:  "name, state, service, expires, url",
 	watch:    []string{"service"},
-	buttons:  routeButtons,
 	template: "route.html",
-	more:     diagnoseRoute,
-}
+}, itemHooks[api.Route]{
+	buttons: routeButtons,
+	more:    diagnoseRoute,
+})
 
 // linkedRoutes gives the port a column of its own, so that the service's name can be a link.
 func linkedRoutes() nouns.Noun[api.Route] {

@@ -120,14 +120,14 @@ func (r *request) detachedData(w api.Workload) ([]string, error) {
 	volumes, err := r.Client.Volumes(r.Context())
 	volumes = slices.DeleteFunc(attachable(volumes, w.Kind), func(v api.Volume) bool {
 		for _, own := range w.Volumes {
-			if own.Volume == volumePages.Name(v) || own.Volume == v.ID {
+			if own.Volume == volumePages.untyped.Name(v) || own.Volume == v.ID {
 				return true
 			}
 		}
 		return v.Content == "" && v.Image == "" && v.Source == ""
 	})
 	return abridged(mapped(volumes, func(v api.Volume) string { // as the field Volumes takes it
-		return strings.TrimSuffix(volumePages.Name(v)+":"+v.LastTarget, ":")
+		return strings.TrimSuffix(volumePages.untyped.Name(v)+":"+v.LastTarget, ":")
 	})), err
 }
 

@@ -14,8 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var jobPages = nounPages[api.Job]{
-	Noun:     nouns.Jobs,
+var jobPages = pagesOf(nouns.Jobs, nounPages{
 	word:     "job",
 	about:    "A job runs a workload to its end, on request or on a schedule, and keeps the logs of its last runs.",
 	example:  []string{"create", "job", "report", "--workload", "report", "--schedule", "@daily"},
@@ -23,6 +22,8 @@ var jobPages = nounPages[api.Job]{
 	creation: "put-job",
 	columns:  "name, state, workload, schedule, next",
 	watch:    []string{api.ChangeInstance},
+	template: "job.html",
+}, itemHooks[api.Job]{
 	buttons: func(r *request, j api.Job) []button {
 		switch {
 		case j.State == string(cluster.RunRunning):
@@ -35,10 +36,9 @@ var jobPages = nounPages[api.Job]{
 	loss: func(api.Job) string {
 		return "A run that is under way is stopped, and the logs of all runs are deleted. Named volumes are kept."
 	},
-	members:  func(j api.Job) client.InstanceFilter { return client.InstanceFilter{Job: j.ID} },
-	template: "job.html",
-	more:     runsOf,
-}
+	members: func(j api.Job) client.InstanceFilter { return client.InstanceFilter{Job: j.ID} },
+	more:    runsOf,
+})
 
 func (s *Site) jobRoutes() {
 	jobPages.register(s)
@@ -82,7 +82,7 @@ func newJobForm(r *request) (page, error) {
 		return page{}, err
 	}
 	sorting.SortStable(workloads, nouns.ByName(nouns.Workloads.Name))
-	options, first := workloadPages.options(workloads), "WORKLOAD"
+	options, first := workloadPages.untyped.options(nouns.Items(workloads)), "WORKLOAD"
 	if len(options) > 0 {
 		first = options[0].Ref
 	}

@@ -30,7 +30,7 @@ func (r *request) query() client.Query {
 
 // pageOf returns the items that the query selects.
 func pageOf[T any](r *request, noun nouns.Noun[T], all []T) ([]T, pager, error) {
-	items, total, err := noun.Select(r.Context(), r.Client, all, r.query())
+	items, total, err := nouns.Select(r.Context(), r.Client, noun, all, r.query())
 	if err != nil {
 		return nil, pager{}, invalid("%v", err)
 	}

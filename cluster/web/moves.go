@@ -11,17 +11,17 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var movePages = nounPages[api.Move]{
-	Noun:     movesBySubject(),
+var movePages = pagesOf(movesBySubject(), nounPages{
 	word:     "move",
 	prefix:   "Move of ",
 	byID:     true,
 	about:    "An operator can move an instance with its data, a volume or a snapshot to another node, and a member can move a volume to another storage. Unfinished and recent moves appear here.",
 	columns:  "name, phase, from node, to node, progress, age",
-	buttons:  cancelButton,
 	omit:     []string{"warnings"},
 	template: "move.html",
-}
+}, itemHooks[api.Move]{
+	buttons: cancelButton,
+})
 
 // movesBySubject labels moves by their subjects, and lists the newest first.
 func movesBySubject() nouns.Noun[api.Move] {
@@ -83,7 +83,7 @@ func (kind movable) find(r *request) (moveForm, error) {
 		return moveForm{Kind: kind, Name: i.Name, Node: i.Node, VM: i.Kind == cluster.KindVM}, err
 	case "volume":
 		v, err := volumePages.get(r)
-		return moveForm{Kind: kind, Name: volumePages.Name(v), Node: v.Node, VM: v.Content == cluster.ContentDisk && v.Instance != ""}, err
+		return moveForm{Kind: kind, Name: volumePages.untyped.Name(v), Node: v.Node, VM: v.Content == cluster.ContentDisk && v.Instance != ""}, err
 	}
 	s, err := snapshotPages.get(r)
 	return moveForm{Kind: kind, Name: s.Name, Node: s.Node}, err
@@ -201,7 +201,7 @@ func (r *request) movesOf(node string) ([]nodeMove, error) {
 		}
 		return 0
 	}
-	sorting.Sort(all, func(a, b api.Move) int { return cmp.Or(rank(a)-rank(b), movePages.Order(a, b)) })
+	sorting.Sort(all, func(a, b api.Move) int { return cmp.Or(rank(a)-rank(b), movePages.untyped.Order(a, b)) })
 	all = all[:min(len(all), maxNodeMoves)]
 	var ids []string
 	for _, m := range all {

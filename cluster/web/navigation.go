@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // maxSwitcher is how many tenants an operator's switcher lists; the page Tenants has all.
@@ -93,7 +94,7 @@ func (v *view) Switcher() (links []link) {
 		}
 		links = append(links, all)
 		tenants, _ = v.Client.Tenants(v.Context()) // the page itself reports a controller that is away
-		slices.SortFunc(tenants, func(a, b api.Tenant) int { return cmp.Compare(a.Name, b.Name) })
+		sorting.Sort(tenants, func(a, b api.Tenant) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	for i, tenant := range tenants {
 		if v.Caller.Operator && i == maxSwitcher {

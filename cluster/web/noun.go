@@ -8,13 +8,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // nounPages makes the list, the detail page and the deletion of a noun from its declaration. Only
-// Noun and word are required.
-type nounPages[T any] struct {
-	nouns.Noun[T]
+// word is required. Make it with [pagesOf].
+type nounPages struct {
+	*nouns.Any         // set by pagesOf
 	word        string // singular, as in a sentence: volume, SSH key
 	words       string // plural, if that is not word with an s
 	prefix      string // of the name, in the title of the detail page
@@ -32,20 +31,14 @@ type nounPages[T any] struct {
 	watch   []string // types of changes besides the noun's own
 	tabs    []string // the lists that share its navigation entry, which leads to the first
 
-	progress func(item T) cluster.CopyProgress // shown below its state
-	address  func(r *request, item T) string   // where the search leads, if the noun has no detail page
+	deleteVerb  string // the default is Delete
+	deleteInRow bool   // the list has that button, too
 
-	buttons     func(r *request, item T) []button  // of an item and its row; it must not call the API
-	deleteVerb  string                             // the default is Delete
-	deleteInRow bool                               // the list has that button, too
-	fixed       func(item T) bool                  // nobody can delete it
-	loss        func(item T) string                // what a deletion destroys
-	members     func(item T) client.InstanceFilter // the instances that are deleted with it
+	omit     []string // fields that the detail page leaves to its template
+	template string   // of the detail page; the default is noun.html
+	assets   []string // of that template
 
-	omit     []string                              // fields that the detail page leaves to its template
-	template string                                // of the detail page; the default is noun.html
-	assets   []string                              // of that template
-	more     func(r *request, item T) (any, error) // that template's .Data.More
+	hooks itemHooks[any] // set by pagesOf
 }
 
 // A button leads to a form, or posts an action. It is shown to those who may call its operation.
@@ -58,7 +51,7 @@ type button struct {
 
 // register adds the pages, and the noun to the search. Forms live at /new/SINGULAR and at
 // /PLURAL/NAME/VERB, so no name can collide with one.
-func (n nounPages[T]) register(s *Site) {
+func (n *nounPages) register(s *Site) {
 	n.searchable(s)
 	list, one := "/"+n.Plural, "/"+n.Plural+"/{ref}"
 	page := s.everywhere
@@ -76,12 +69,12 @@ func (n nounPages[T]) register(s *Site) {
 	}
 }
 
-func (n nounPages[T]) plural() string { return cmp.Or(n.words, n.word+"s") }
+func (n *nounPages) plural() string { return cmp.Or(n.words, n.word+"s") }
 
-func (n nounPages[T]) title() string { return capitalized(n.plural()) }
+func (n *nounPages) title() string { return capitalized(n.plural()) }
 
 // state returns a function for the word beside an item's name.
-func (n nounPages[T]) state() func(T) string {
+func (n *nounPages) state() func(any) string {
 	for _, title := range []string{"status", "phase"} {
 		if n.Has(title) {
 			return n.field(title)
@@ -91,7 +84,7 @@ func (n nounPages[T]) state() func(T) string {
 }
 
 // attention returns the controller's verdict about an item, or nil.
-func (n nounPages[T]) attention(item T) *cluster.Concern {
+func (n *nounPages) attention(item any) *cluster.Concern {
 	if n.Attention == nil {
 		return nil
 	}
@@ -99,40 +92,40 @@ func (n nounPages[T]) attention(item T) *cluster.Concern {
 }
 
 // watched returns the types of changes after which its pages are drawn again.
-func (n nounPages[T]) watched() []string {
+func (n *nounPages) watched() []string {
 	if n.derived {
 		return n.watch
 	}
 	return append([]string{n.Singular()}, n.watch...)
 }
 
-func (n nounPages[T]) createOperation() string { return cmp.Or(n.creation, "create-"+n.Singular()) }
+func (n *nounPages) createOperation() string { return cmp.Or(n.creation, "create-"+n.Singular()) }
 
-func (n nounPages[T]) crumbs(r *request) []link {
+func (n *nounPages) crumbs(r *request) []link {
 	return []link{{Title: n.title(), Path: r.Path(n.Plural)}}
 }
 
 // field returns a function for the text of a column, which is empty if the noun does not have it.
-func (n nounPages[T]) field(title string) func(T) string {
+func (n *nounPages) field(title string) func(any) string {
 	if !n.Has(title) {
-		return func(T) string { return "" }
+		return func(any) string { return "" }
 	}
-	return terminal.Columns(title, n.Values)[0].Value
+	return n.ColumnsNamed(title)[0].Value
 }
 
 // id returns what identifies an item even after its name has been given to another.
-func (n nounPages[T]) id(item T) string { return cmp.Or(n.field("id")(item), n.Name(item)) }
+func (n *nounPages) id(item any) string { return cmp.Or(n.field("id")(item), n.Name(item)) }
 
 // shared reports whether an item belongs to the cluster, although its kind usually has a tenant.
-func (n nounPages[T]) shared(item T) bool { return n.Has("tenant") && n.field("tenant")(item) == "" }
+func (n *nounPages) shared(item any) bool { return n.Has("tenant") && n.field("tenant")(item) == "" }
 
 // may reports whether the caller may change an item with an operation.
-func (n nounPages[T]) may(r *request, operation string, item T) bool {
+func (n *nounPages) may(r *request, operation string, item any) bool {
 	return r.May(operation) && (r.Caller.Operator || !n.shared(item))
 }
 
 // clientFor returns the client that can change an item.
-func (n nounPages[T]) clientFor(r *request, item T) *client.Client {
+func (n *nounPages) clientFor(r *request, item any) *client.Client {
 	if r.Caller.Operator && n.shared(item) {
 		return r.Client.ForTenant("")
 	}
@@ -140,7 +133,7 @@ func (n nounPages[T]) clientFor(r *request, item T) *client.Client {
 }
 
 // commandFor is r.command for a command that changes an item.
-func (n nounPages[T]) commandFor(r *request, item T, words ...string) string {
+func (n *nounPages) commandFor(r *request, item any, words ...string) string {
 	if n.shared(item) {
 		all := *r
 		all.Tenant = api.Tenant{}
@@ -151,7 +144,7 @@ func (n nounPages[T]) commandFor(r *request, item T, words ...string) string {
 
 // ref returns how addresses and commands name an item: by id if it is shared, because a tenant's
 // own item of the same name would take precedence.
-func (n nounPages[T]) ref(item T) string {
+func (n *nounPages) ref(item any) string {
 	if n.byID || n.shared(item) {
 		return n.id(item)
 	}
@@ -159,19 +152,19 @@ func (n nounPages[T]) ref(item T) string {
 }
 
 // get returns the item that the address names.
-func (n nounPages[T]) get(r *request) (T, error) {
+func (n *nounPages) get(r *request) (any, error) {
 	return n.Get(r.Client, r.Context(), r.PathValue("ref"))
 }
 
 // newForm returns the page of the form that creates an item.
-func (n nounPages[T]) newForm(r *request, title, command string, data any) (page, error) {
+func (n *nounPages) newForm(r *request, title, command string, data any) (page, error) {
 	p := page{template: "new-" + n.Singular() + ".html", Title: title, Section: n.Plural, Crumbs: n.crumbs(r), Command: command, Data: data}
 	p.watch = []string{n.Singular()} // the stream also updates the command while one types
 	return p, r.need(n.createOperation())
 }
 
 // itemForm returns the page of a form that changes an item.
-func (n nounPages[T]) itemForm(r *request, verb string, item T, command string, data any) page {
+func (n *nounPages) itemForm(r *request, verb string, item any, command string, data any) page {
 	return page{
 		template: verb + "-" + n.Singular() + ".html",
 		Title:    capitalized(verb) + " " + n.Name(item),
@@ -183,14 +176,14 @@ func (n nounPages[T]) itemForm(r *request, verb string, item T, command string, 
 }
 
 // done leads to an item's page, and says what has happened to it.
-func (n nounPages[T]) done(r *request, item T, what string, warnings ...string) outcome {
+func (n *nounPages) done(r *request, item any, what string, warnings ...string) outcome {
 	for _, text := range warnings {
 		what += ". " + capitalized(text)
 	}
 	return outcome{to: r.Back(r.Path(n.Plural, n.ref(item))), notice: capitalized(n.word) + " " + n.Name(item) + " " + what + "."}
 }
 
-func (n nounPages[T]) delete(r *request) (outcome, error) {
+func (n *nounPages) delete(r *request) (outcome, error) {
 	if err := r.need("delete-" + n.Singular()); err != nil {
 		return outcome{}, err
 	}
@@ -205,8 +198,8 @@ func (n nounPages[T]) delete(r *request) (outcome, error) {
 			ref = n.id(item)
 		}
 		text := "This cannot be undone."
-		if n.loss != nil {
-			text = n.loss(item)
+		if n.hooks.loss != nil {
+			text = n.hooks.loss(item)
 		}
 		c := confirmation{
 			Title:   verb + " " + n.word + " " + name + "?",
@@ -215,8 +208,8 @@ func (n nounPages[T]) delete(r *request) (outcome, error) {
 			Cancel:  r.Back(r.Path(n.Plural, ref)),
 			Command: n.commandFor(r, item, "delete", n.Singular(), ref),
 		}
-		if n.members != nil {
-			if c.dataFate, err = r.dataOfMembers(n.members(item)); err != nil {
+		if n.hooks.members != nil {
+			if c.dataFate, err = r.dataOfMembers(n.hooks.members(item)); err != nil {
 				return outcome{}, err
 			}
 		}

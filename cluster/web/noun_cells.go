@@ -70,15 +70,15 @@ func label(title string) string { return cmp.Or(labels[title], capitalized(title
 
 // cells returns the cells of items, and the names of all ids in them, in their tenants and in their
 // reasons. It makes at most one request.
-func (n nounPages[T]) cells(r *request, items []T, columns []terminal.Column[T]) ([][]cell, nouns.Names) {
-	read := append(slices.Clip(columns), terminal.Column[T]{Title: "reason", Value: n.field("reason")})
+func (n *nounPages) cells(r *request, items []any, columns []terminal.Column[any]) ([][]cell, nouns.Names) {
+	read := append(slices.Clip(columns), terminal.Column[any]{Title: "reason", Value: n.field("reason")})
 	tenant := n.field("tenant")
 	if r.Tenant.ID == "" {
-		read = append(read, terminal.Column[T]{Title: "tenant", Value: tenant})
+		read = append(read, terminal.Column[any]{Title: "tenant", Value: tenant})
 	}
 	texts := nouns.Cells(items, read)
 	names := nouns.NamesIn(r.Context(), r.Client, read, texts)
-	times := mapped(columns, func(c terminal.Column[T]) func(T) time.Time { return n.Time(c.Title) })
+	times := mapped(columns, func(c terminal.Column[any]) func(any) time.Time { return n.Time(c.Title) })
 	cells := make([][]cell, len(items))
 	for i, item := range items {
 		owner := cmp.Or(r.Tenant.Name, names[tenant(item)])

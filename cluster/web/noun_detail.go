@@ -20,18 +20,18 @@ type nounDetail struct {
 	More          any
 }
 
-func (n nounPages[T]) detail(r *request) (page, error) {
+func (n *nounPages) detail(r *request) (page, error) {
 	item, err := n.get(r)
 	if err != nil {
 		return page{}, err
 	}
-	columns := slices.DeleteFunc(n.DetailColumns(), func(c terminal.Column[T]) bool {
+	columns := slices.DeleteFunc(n.DetailColumns(), func(c terminal.Column[any]) bool {
 		return slices.Contains(slices.Concat([]string{"name", "reason", "progress", "age", "tenant"}, stateColumns, n.omit), c.Title)
 	})
-	if i := slices.IndexFunc(columns, func(c terminal.Column[T]) bool { return c.Title == "id" }); i >= 0 {
+	if i := slices.IndexFunc(columns, func(c terminal.Column[any]) bool { return c.Title == "id" }); i >= 0 {
 		columns = slices.Concat(columns[:i], columns[i+1:], columns[i:i+1])
 	}
-	cells, names := n.cells(r, []T{item}, columns)
+	cells, names := n.cells(r, []any{item}, columns)
 	if owner := names[n.field("tenant")(item)]; owner != "" && r.Tenant.ID == "" && !n.clusterOnly {
 		return page{redirect: pathIn(owner, n.Plural, n.ref(item))}, nil // where its forms are
 	}
@@ -43,11 +43,11 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 		Buttons: n.buttonsFor(r, item),
 	}
 	data.Attention = n.attention(item)
-	if n.progress != nil {
-		data.Progress = n.progress(item)
+	if n.hooks.progress != nil {
+		data.Progress = n.hooks.progress(item)
 	}
-	if n.more != nil {
-		if data.More, err = n.more(r, item); err != nil {
+	if n.hooks.more != nil {
+		if data.More, err = n.hooks.more(r, item); err != nil {
 			return page{}, err
 		}
 	}
@@ -65,7 +65,7 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 
 // pause returns how often a page is drawn without a change. The watch does not report the progress
 // of uploads.
-func (n nounPages[T]) pause(items ...T) time.Duration {
+func (n *nounPages) pause(items ...any) time.Duration {
 	if slices.Contains(mapped(items, n.field("state")), string(cluster.ImageUploading)) {
 		return 3 * time.Second
 	}
@@ -73,21 +73,21 @@ func (n nounPages[T]) pause(items ...T) time.Duration {
 }
 
 // ownButtons returns the noun's buttons that the caller may use.
-func (n nounPages[T]) ownButtons(r *request, item T) []button {
-	if n.buttons == nil {
+func (n *nounPages) ownButtons(r *request, item any) []button {
+	if n.hooks.buttons == nil {
 		return nil
 	}
-	return slices.DeleteFunc(n.buttons(r, item), func(b button) bool { return !r.May(b.operation) })
+	return slices.DeleteFunc(n.hooks.buttons(r, item), func(b button) bool { return !r.May(b.operation) })
 }
 
-func (n nounPages[T]) buttonsFor(r *request, item T) []button {
+func (n *nounPages) buttonsFor(r *request, item any) []button {
 	buttons := n.ownButtons(r, item)
 	return append(buttons, n.deleteButton(r, item)...)
 }
 
 // deleteButton returns the button that deletes an item, if the caller may.
-func (n nounPages[T]) deleteButton(r *request, item T) []button {
-	if n.Remove == nil || n.fixed != nil && n.fixed(item) || !n.may(r, "delete-"+n.Singular(), item) {
+func (n *nounPages) deleteButton(r *request, item any) []button {
+	if n.Remove == nil || n.hooks.fixed != nil && n.hooks.fixed(item) || !n.may(r, "delete-"+n.Singular(), item) {
 		return nil
 	}
 	return []button{{Label: cmp.Or(n.deleteVerb, "Delete") + "…", Path: r.Path(n.Plural, n.id(item), "delete"), Post: true, Class: "danger"}}

@@ -54,8 +54,8 @@ func (r *request) quotaLeft(name string) int {
 // An option is an item in a select element.
 type option struct{ Ref, Title string }
 
-func (n nounPages[T]) options(items []T) []option {
-	return mapped(items, func(item T) option {
+func (n *nounPages) options(items []any) []option {
+	return mapped(items, func(item any) option {
 		if n.shared(item) {
 			return option{n.ref(item), n.Name(item) + " (public)"}
 		}

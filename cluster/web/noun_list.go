@@ -36,15 +36,16 @@ type nounRow struct {
 	Attention              *cluster.Concern
 }
 
-func (n nounPages[T]) list(r *request) (page, error) {
+func (n *nounPages) list(r *request) (page, error) {
 	all, err := n.List(r.Client, r.Context())
 	if err != nil {
 		return page{}, err
 	}
-	items, pager, err := pageOf(r, n.Noun, all)
+	items, total, err := n.Select(r.Context(), r.Client, all, r.query())
 	if err != nil {
-		return page{}, err
+		return page{}, invalid("%v", err)
 	}
+	pager := r.pager(len(items), total)
 	columns := n.listColumns(r)
 	data := nounList{
 		Word:  n.plural(),
@@ -83,7 +84,7 @@ func (n nounPages[T]) list(r *request) (page, error) {
 	}, nil
 }
 
-func (n nounPages[T]) offerCreation(r *request, data *nounList) {
+func (n *nounPages) offerCreation(r *request, data *nounList) {
 	if n.create == "" || r.Tenant.ID == "" && !n.clusterOnly && !n.clusterToo {
 		return
 	}
@@ -95,18 +96,18 @@ func (n nounPages[T]) offerCreation(r *request, data *nounList) {
 
 // listColumns starts with the name. The reason gets a line of its own, and the tenant a column only
 // where there are several.
-func (n nounPages[T]) listColumns(r *request) []terminal.Column[T] {
+func (n *nounPages) listColumns(r *request) []terminal.Column[any] {
 	titles := strings.Split(cmp.Or(n.columns, n.Columns), ", ")
 	rest := slices.DeleteFunc(titles[1:], func(title string) bool { return title == "id" || title == "reason" || title == "tenant" })
 	titles = titles[:1+len(rest)]
 	if r.Tenant.ID == "" && n.Has("tenant") {
 		titles = append(titles, "tenant")
 	}
-	return terminal.Columns(strings.Join(titles, ", "), n.Values)
+	return n.ColumnsNamed(strings.Join(titles, ", "))
 }
 
 // ambiguous returns the names that several items have.
-func (n nounPages[T]) ambiguous(items []T) map[string]bool {
+func (n *nounPages) ambiguous(items []any) map[string]bool {
 	several := make(map[string]bool, len(items))
 	for _, item := range items {
 		_, several[n.Name(item)] = several[n.Name(item)]
@@ -114,7 +115,7 @@ func (n nounPages[T]) ambiguous(items []T) map[string]bool {
 	return several
 }
 
-func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], ambiguous map[string]bool) []nounRow {
+func (n *nounPages) rows(r *request, items []any, columns []terminal.Column[any], ambiguous map[string]bool) []nounRow {
 	id, tenant := n.field("id"), n.field("tenant")
 	cells, names := n.cells(r, items, columns)
 	reason := n.field("reason")
@@ -125,8 +126,8 @@ func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], 
 		}
 		name := n.Name(item)
 		row := nounRow{ID: cmp.Or(id(item), name), Name: name, Reason: names.Replace(reason(item)), Cells: cells[i], Attention: n.attention(item)}
-		if row.Reason == "" && n.progress != nil {
-			row.Reason = nouns.ProgressText(n.progress(item))
+		if row.Reason == "" && n.hooks.progress != nil {
+			row.Reason = nouns.ProgressText(n.hooks.progress(item))
 		}
 		if n.derived { // its name is unique only within its tenant
 			row.ID = tenant(item) + "-" + name

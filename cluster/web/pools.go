@@ -11,13 +11,13 @@ import (
 )
 
 // poolPages has the form and the deletion. The list is of cards, which also edit the ranges.
-var poolPages = nounPages[api.Pool]{
-	Noun: nouns.Pools,
+var poolPages = pagesOf(nouns.Pools, nounPages{
 	word: "pool",
+}, itemHooks[api.Pool]{
 	loss: func(pool api.Pool) string {
 		return "Tenants can no longer take external IPs from it. Its ranges: " + cmp.Or(strings.Join(pool.Addresses, ", "), "none") + "."
 	},
-}
+})
 
 func (s *Site) poolRoutes() {
 	s.page("/pools", poolList)
@@ -26,7 +26,7 @@ func (s *Site) poolRoutes() {
 	s.action("/new/pool", createPool, poolForm)
 	s.action("/pools/{ref}/add", addToPool, poolList)
 	s.action("/pools/{ref}/remove", removeFromPool, poolList)
-	s.action("/pools/{ref}/delete", poolPages.delete, poolList)
+	s.action("/pools/{ref}/delete", poolPages.untyped.delete, poolList)
 }
 
 // maxHolders is how many of a pool's addresses in use its card lists.

@@ -135,7 +135,7 @@ func progressPage(r *request) (page, error) {
 	name := r.PathValue("ref")
 	data := progressData{Progress: r.site.deploys.operations.Latest(r.Tenant.ID, name)}
 	found, err := projectPages.get(r) // after the operation, so that it is no older
-	p := page{template: "project-progress.html", Title: "Deploy " + name, Crumbs: projectPages.crumbs(r), Assets: projectPages.assets, Data: &data}
+	p := page{template: "project-progress.html", Title: "Deploy " + name, Crumbs: projectPages.crumbs(r), Assets: projectPages.untyped.assets, Data: &data}
 	switch data.Exists = err == nil; {
 	case err != nil && !errors.Is(err, cluster.ErrNotFound):
 		return p, err
@@ -146,7 +146,7 @@ func progressPage(r *request) (page, error) {
 	case data.Exists:
 		p.Crumbs = append(p.Crumbs, link{Title: name, Path: r.Path("projects", name)})
 	}
-	p.Title, p.Command, p.watch = capitalized(data.Verb)+" "+name, r.command("show", "project", name), projectPages.watched()
+	p.Title, p.Command, p.watch = capitalized(data.Verb)+" "+name, r.command("show", "project", name), projectPages.untyped.watched()
 	for _, s := range firstPage(found.Services) {
 		row := progressRow{Service: found.Shown(s), LocalName: nouns.LocalName(s), Status: data.Statuses[nouns.LocalName(s)]}
 		if at := slices.IndexFunc(data.Pulls, func(pull project.Pull) bool { return pull.Service == row.LocalName }); at >= 0 {

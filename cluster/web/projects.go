@@ -12,8 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/web/operation"
 )
 
-var projectPages = nounPages[nouns.Project]{
-	Noun:     nouns.Projects,
+var projectPages = pagesOf(nouns.Projects, nounPages{
 	word:     "project",
 	about:    "A project is the services, jobs and volumes of one Compose file or manifest. Paste or upload one, or run `ciao compose up` in its directory.",
 	example:  []string{"compose", "up"},
@@ -21,11 +20,12 @@ var projectPages = nounPages[nouns.Project]{
 	creation: "put-source",
 	derived:  true,
 	watch:    []string{"service", "job", "volume", "source", "route", api.ChangeBackup},
-	buttons:  projectButtons,
 	template: "project.html",
-	more:     projectTables,
 	assets:   []string{"deploy.css"},
-}
+}, itemHooks[nouns.Project]{
+	buttons: projectButtons,
+	more:    projectTables,
+})
 
 // projectParts are the nouns whose project always has a page.
 var projectParts = []string{"services", "jobs", "volumes"}
@@ -140,7 +140,7 @@ func deleteProjectServices(r *request) (outcome, error) {
 	t := p.PlanDown(withIDs(p.Services, r.PostForm["id"]), project.DownOptions{})
 	notice := "Deleting " + count(len(t.Deleted), "service") + " of project " + p.Name + "."
 	if len(t.Stopped) > 0 {
-		notice += " Stopping and keeping " + strings.Join(mapped(t.Stopped, servicePages.Name), ", ") + "."
+		notice += " Stopping and keeping " + strings.Join(mapped(t.Stopped, nouns.Services.Name), ", ") + "."
 	}
 	if err := t.Begin(r.Context()); err != nil {
 		return outcome{}, err

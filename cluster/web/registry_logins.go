@@ -6,15 +6,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var registryLoginPages = nounPages[api.Login]{
-	Noun:    nouns.Logins,
+var registryLoginPages = pagesOf(nouns.Logins, nounPages{
 	word:    "login",
 	words:   "registry logins",
 	about:   "A login lets nodes pull this tenant's private images from a registry. Nobody can display its password again.",
 	example: []string{"create", "login", "ghcr.io", "--user", "ann", "--password-stdin"},
 	create:  "Store login",
-	loss:    func(api.Login) string { return "Nodes can no longer pull private images from this registry." },
-}
+}, itemHooks[api.Login]{
+	loss: func(api.Login) string { return "Nodes can no longer pull private images from this registry." },
+})
 
 func (s *Site) registryLoginRoutes() {
 	registryLoginPages.register(s)

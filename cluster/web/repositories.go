@@ -11,8 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/schedule"
 )
 
-var repositoryPages = nounPages[api.Repository]{
-	Noun:     nouns.Repositories,
+var repositoryPages = pagesOf(nouns.Repositories, nounPages{
 	word:     "repository",
 	words:    "repositories",
 	tabs:     backupTabs,
@@ -20,6 +19,9 @@ var repositoryPages = nounPages[api.Repository]{
 	create:   "Create repository",
 	columns:  "name, status, address, schedule, keep, succeeded",
 	watch:    []string{api.ChangeBackup},
+	omit:     []string{"last run", "missed", "damage"},
+	template: "repository.html",
+}, itemHooks[api.Repository]{
 	progress: func(r api.Repository) cluster.CopyProgress { return r.Progress },
 	buttons:  repositoryButtons,
 	fixed:    belongsToCluster,
@@ -27,10 +29,8 @@ var repositoryPages = nounPages[api.Repository]{
 		return "The cluster stops backing up to it, and forgets its password. " +
 			"The backups stay at " + r.Address + ". With the password, you can attach it again."
 	},
-	omit:     []string{"last run", "missed", "damage"},
-	template: "repository.html",
-	more:     activityOf,
-}
+	more: activityOf,
+})
 
 // belongsToCluster reports whether a repository is part of the whole cluster's backups.
 func belongsToCluster(r api.Repository) bool { return r.Managed || r.Tenant == "" }

@@ -26,7 +26,7 @@ func editVolumeForm(r *request) (page, error) {
 		return page{}, err
 	}
 	size, backup := sizeText(volume.SizeMiB), strconv.FormatBool(!volume.NoBackup)
-	words := []string{"update", "volume", volumePages.Name(volume), "--size", cmp.Or(r.text("size"), size)}
+	words := []string{"update", "volume", volumePages.untyped.Name(volume), "--size", cmp.Or(r.text("size"), size)}
 	if r.edited("backup") {
 		words = append(words, "--backup="+r.text("backup"))
 	}

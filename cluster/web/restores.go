@@ -13,14 +13,16 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var restorePages = nounPages[api.Restore]{
-	Noun:     restoresBySource(),
+var restorePages = pagesOf(restoresBySource(), nounPages{
 	word:     "restore",
 	prefix:   "Restore from ",
 	byID:     true,
 	tabs:     backupTabs,
 	about:    "Unfinished and recent restores of snapshots, backups and deleted data appear here.",
 	columns:  "from, state, parts, age",
+	omit:     []string{"from", "target", "instance", "kept", "warnings"},
+	template: "restore.html",
+}, itemHooks[api.Restore]{
 	progress: func(r api.Restore) cluster.CopyProgress { return r.Progress },
 	buttons: func(r *request, restore api.Restore) []button {
 		if r.Tenant.ID == "" || !awaitsRetry(restore) {
@@ -28,10 +30,8 @@ var restorePages = nounPages[api.Restore]{
 		}
 		return []button{{Label: "Retry", Path: r.Path("restores", restore.ID, "retry"), Post: true, Class: "primary", operation: "rollback-volume"}}
 	},
-	omit:     []string{"from", "target", "instance", "kept", "warnings"},
-	template: "restore.html",
-	more:     func(r *request, restore api.Restore) (any, error) { return r.targetsOf(restore) },
-}
+	more: func(r *request, restore api.Restore) (any, error) { return r.targetsOf(restore) },
+})
 
 // restoresBySource labels restores by their sources, because they have no names.
 func restoresBySource() nouns.Noun[api.Restore] {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Bounds of a search.
@@ -86,7 +87,7 @@ func search(r *request) (page, error) {
 	p.watch = slices.Compact(slices.Sorted(slices.Values(p.watch)))
 	data.Groups = append(within.searchAll(kinds, text), r.searchPages(kinds, text))
 	data.Groups = slices.DeleteFunc(data.Groups, func(h hits) bool { return len(h.Rows) == 0 && h.Failure == "" })
-	slices.SortStableFunc(data.Groups, func(a, b hits) int { return cmp.Compare(a.rank(text), b.rank(text)) })
+	sorting.SortStable(data.Groups, func(a, b hits) int { return cmp.Compare(a.rank(text), b.rank(text)) })
 	if i := slices.IndexFunc(data.Groups, func(h hits) bool { return h.command != "" }); i >= 0 {
 		p.Command = data.Groups[i].command
 	}

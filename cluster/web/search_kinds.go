@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -18,9 +19,9 @@ import (
 var hitColumns = []string{"of", "type", "role", "workload", "image", "address", "addresses", "underlay", "instance"}
 
 // searchable adds the noun to the search. register calls it.
-func (n nounPages[T]) searchable(s *Site) { s.searchKinds = append(s.searchKinds, n.searchKind()) }
+func (n *nounPages) searchable(s *Site) { s.searchKinds = append(s.searchKinds, n.searchKind()) }
 
-func (n nounPages[T]) searchKind() searchKind {
+func (n *nounPages) searchKind() searchKind {
 	return searchKind{
 		plural:   n.Plural,
 		title:    n.title(),
@@ -32,7 +33,7 @@ func (n nounPages[T]) searchKind() searchKind {
 }
 
 // find matches as the search field of the noun's list does.
-func (n nounPages[T]) find(r *request, text string) (hits, error) {
+func (n *nounPages) find(r *request, text string) (hits, error) {
 	all, err := n.List(r.Client, r.Context())
 	if err != nil {
 		return hits{}, err
@@ -42,26 +43,26 @@ func (n nounPages[T]) find(r *request, text string) (hits, error) {
 }
 
 // others links to the list of all matches, if the search does not show all.
-func (n nounPages[T]) others(r *request, total int, text string) link {
+func (n *nounPages) others(r *request, total int, text string) link {
 	if total <= maxHits {
 		return link{}
 	}
 	return link{Title: "All " + number(total) + " " + n.plural(), Path: r.Path(n.Plural) + "?search=" + url.QueryEscape(text)}
 }
 
-func (n nounPages[T]) hits(r *request, items []T, ambiguous map[string]bool) []hit {
+func (n *nounPages) hits(r *request, items []any, ambiguous map[string]bool) []hit {
 	titles := slices.DeleteFunc(slices.Concat(hitColumns, []string{"tenant"}), func(title string) bool {
 		return !n.Has(title) || title == "tenant" && r.Tenant.ID != ""
 	})
-	var columns []terminal.Column[T]
+	var columns []terminal.Column[any]
 	if len(titles) > 0 {
-		columns = terminal.Columns(strings.Join(titles, ", "), n.Values)
+		columns = n.ColumnsNamed(strings.Join(titles, ", "))
 	}
 	found := make([]hit, len(items))
 	for i, row := range n.rows(r, items, columns, ambiguous) {
 		found[i] = hit{ID: row.ID, Name: row.Name, Path: row.Path, State: n.state()(items[i]), Attention: row.Attention}
-		if n.address != nil {
-			found[i].Path = n.address(r, items[i])
+		if n.hooks.address != nil {
+			found[i].Path = n.hooks.address(r, items[i])
 		}
 		for j, c := range row.Cells {
 			switch {
@@ -83,15 +84,15 @@ func (s *Site) otherKinds() {
 	instances := searchedInstances.searchKind()
 	instances.find, instances.create, instances.creation = findInstances, link{Title: "Create instances", Path: "/create"}, "create-instances"
 	s.searchKinds = slices.Insert(s.searchKinds, 0, instances)
-	nounPages[api.User]{Noun: nouns.Users, word: "user", create: "Invite user", address: func(r *request, u api.User) string {
+	pagesOf(nouns.Users, nounPages{word: "user", create: "Invite user"}, itemHooks[api.User]{address: func(r *request, u api.User) string {
 		return r.Path("users") + "?search=" + u.ID
-	}}.searchable(s)
-	nounPages[api.Node]{Noun: nouns.Nodes, word: "node"}.searchable(s)
-	nounPages[api.Pool]{Noun: nouns.Pools, word: "pool", address: func(_ *request, p api.Pool) string { return "/pools#p-" + p.ID }}.searchable(s)
-	nounPages[api.Tenant]{Noun: nouns.Tenants, word: "tenant", address: func(_ *request, t api.Tenant) string { return pathIn(t.Name) }}.searchable(s)
+	}}).untyped.searchable(s)
+	pagesOf(nouns.Nodes, nounPages{word: "node"}, itemHooks[api.Node]{}).untyped.searchable(s)
+	pagesOf(nouns.Pools, nounPages{word: "pool"}, itemHooks[api.Pool]{address: func(_ *request, p api.Pool) string { return "/pools#p-" + p.ID }}).untyped.searchable(s)
+	pagesOf(nouns.Tenants, nounPages{word: "tenant"}, itemHooks[api.Tenant]{address: func(_ *request, t api.Tenant) string { return pathIn(t.Name) }}).untyped.searchable(s)
 }
 
-var searchedInstances = nounPages[api.Instance]{Noun: nouns.Instances, word: "instance"}
+var searchedInstances = pagesOf(nouns.Instances, nounPages{word: "instance"}, itemHooks[api.Instance]{}).untyped
 
 // findInstances has the controller search, because there may be very many.
 func findInstances(r *request, text string) (hits, error) {
@@ -129,7 +130,7 @@ func findInstances(r *request, text string) (hits, error) {
 			}
 		}
 	}
-	return hits{Rows: n.hits(r, best(items, n.Name, text), nil), More: others}, err
+	return hits{Rows: n.hits(r, best(nouns.Items(items), n.Name, text), nil), More: others}, err
 }
 
 // maxImageWorkloads bounds the requests of a search for instances by image.
@@ -142,6 +143,6 @@ func workloadsWithImage(r *request, text string) ([]api.Workload, error) {
 	all = slices.DeleteFunc(all, func(w api.Workload) bool {
 		return cluster.ValidID(w.Image) && w.Image != text || !hasWords(w.Image, text)
 	})
-	slices.SortFunc(all, func(a, b api.Workload) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
+	sorting.Sort(all, func(a, b api.Workload) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
 	return all[:min(len(all), maxImageWorkloads)], err
 }

@@ -44,7 +44,7 @@ func sample[T any](t *testing.T, c *client.Client, n nouns.Noun[T]) []string {
 	if err != nil || len(items) == 0 {
 		t.Fatalf("the sample has no %s: %v", n.Plural, err)
 	}
-	if n.Has("id") {
+	if nouns.Erase(n).Has("id") {
 		return []string{n.Plural, n.Name(items[0]), terminal.Columns("id", n.Values)[0].Value(items[0])}
 	}
 	return []string{n.Plural, n.Name(items[0])}

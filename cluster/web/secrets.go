@@ -9,20 +9,20 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var secretPages = nounPages[api.Secret]{
-	Noun:    nouns.Secrets,
-	word:    "secret",
-	about:   "A secret is a password or key that instances read from /run/secrets. Nobody can display it again.",
-	example: []string{"create", "secret", "db-password", "--file", "password.txt"},
-	create:  "Create secret",
+var secretPages = pagesOf(nouns.Secrets, nounPages{
+	word:     "secret",
+	about:    "A secret is a password or key that instances read from /run/secrets. Nobody can display it again.",
+	example:  []string{"create", "secret", "db-password", "--file", "password.txt"},
+	create:   "Create secret",
+	watch:    []string{nouns.Singular(nouns.Services.Plural), nouns.Singular(nouns.Jobs.Plural), api.ChangeInstance, api.ChangeWorkload},
+	template: "secret.html",
+}, itemHooks[api.Secret]{
 	buttons: func(r *request, s api.Secret) []button {
 		return []button{{Label: "Change value", Path: r.Path("secrets", s.Name, "update"), operation: "update-secret"}}
 	},
-	loss:     func(api.Secret) string { return "Its value cannot be recovered." },
-	watch:    []string{nouns.Services.Singular(), nouns.Jobs.Singular(), api.ChangeInstance, api.ChangeWorkload},
-	template: "secret.html",
-	more:     usesOfSecret,
-}
+	loss: func(api.Secret) string { return "Its value cannot be recovered." },
+	more: usesOfSecret,
+})
 
 // secretUses is the data of secret.html.
 type secretUses struct {

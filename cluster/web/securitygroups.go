@@ -13,24 +13,24 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var securityGroupPages = nounPages[api.SecurityGroup]{
-	Noun:     nouns.SecurityGroups,
+var securityGroupPages = pagesOf(nouns.SecurityGroups, nounPages{
 	word:     "security group",
 	about:    "A security group says who may connect to its members, and where they may connect. An instance without one is open to its subnet.",
 	example:  []string{"apply", "-f", "shop.yaml"},
 	create:   "Create security group",
 	creation: "put-security-group",
+	watch:    []string{api.ChangeInstance},
+	omit:     []string{"inbound rules", "outbound rules", "member names"},
+	template: "security-group.html",
+}, itemHooks[api.SecurityGroup]{
 	buttons: func(r *request, g api.SecurityGroup) []button {
 		return []button{{Label: "Edit rules", Path: r.Path("security-groups", g.Name, "edit"), operation: "put-security-group"}}
 	},
 	loss: func(api.SecurityGroup) string {
 		return "Its rules cannot be recovered. A group that is in use is not deleted."
 	},
-	watch:    []string{api.ChangeInstance},
-	omit:     []string{"inbound rules", "outbound rules", "member names"},
-	template: "security-group.html",
-	more:     func(_ *request, g api.SecurityGroup) (any, error) { return g, nil },
-}
+	more: func(_ *request, g api.SecurityGroup) (any, error) { return g, nil },
+})
 
 func (s *Site) securityGroupRoutes() {
 	securityGroupPages.register(s)

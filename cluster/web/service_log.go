@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/cluster/web/live"
 	"github.com/ciaocloud/ciao/cluster/web/screen"
+	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -44,7 +45,7 @@ func (r *request) mergedLog(s api.Service) mergedLog {
 // members lists all instances of the service, by name.
 func (l mergedLog) members(ctx context.Context) ([]api.Instance, error) {
 	all, err := l.client.Instances(ctx, client.InstanceFilter{Service: l.service})
-	slices.SortFunc(all, nouns.ByName(nouns.Instances.Name))
+	sorting.Sort(all, nouns.ByName(nouns.Instances.Name))
 	return all, err
 }
 

@@ -58,8 +58,8 @@ func (r *request) serviceTab(tab string, more func(s api.Service, head serviceHe
 	if err != nil {
 		return page{}, err
 	}
-	p := page{template: "service-" + tab + ".html", Title: t.title + " of " + s.Name, Crumbs: servicePages.crumbs(r), watch: servicePages.watched()}
-	data := nounDetail{Item: s, State: string(s.State), Buttons: servicePages.buttonsFor(r, s)}
+	p := page{template: "service-" + tab + ".html", Title: t.title + " of " + s.Name, Crumbs: servicePages.crumbs(r), watch: servicePages.untyped.watched()}
+	data := nounDetail{Item: s, State: string(s.State), Buttons: servicePages.untyped.buttonsFor(r, s)}
 	data.More, err = more(s, r.serviceHead(s, tab), &p)
 	p.Data = data
 	return p, err

@@ -68,7 +68,7 @@ func serviceRevisions(r *request) (page, error) {
 		if err != nil {
 			return nil, err
 		}
-		members, err := r.Client.Instances(r.Context(), servicePages.members(s))
+		members, err := r.Client.Instances(r.Context(), servicePages.untyped.hooks.members(s))
 		running := map[uint64]int{}
 		for _, i := range members {
 			running[i.Revision]++

@@ -12,8 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var servicePages = nounPages[api.Service]{
-	Noun:     nouns.Services,
+var servicePages = pagesOf(nouns.Services, nounPages{
 	word:     "service",
 	about:    "A service keeps a number of instances running behind one name, and updates them without an outage.",
 	example:  []string{"create", "service", "web", "--workload", "web", "--count", "3"},
@@ -21,15 +20,16 @@ var servicePages = nounPages[api.Service]{
 	creation: "put-service",
 	columns:  "name, state, ready, updated, revision, address, ports, age",
 	watch:    []string{"route", api.ChangeVolume, api.ChangeBackup},
-	buttons:  serviceButtons,
+	omit:     []string{"ready", "updated", "rollout", "workload", "kind", "image", "revision", "previous revision", "address", "ports", "external ips", "urls", "host mounts", "devices"},
+	template: "service.html",
+}, itemHooks[api.Service]{
+	buttons: serviceButtons,
 	loss: func(s api.Service) string {
 		return "Its instances will be deleted, with everything that they have written outside volumes. Volumes that are not ephemeral stay, and so do secrets."
 	},
-	members:  func(s api.Service) client.InstanceFilter { return client.InstanceFilter{Service: s.ID} },
-	omit:     []string{"ready", "updated", "rollout", "workload", "kind", "image", "revision", "previous revision", "address", "ports", "external ips", "urls", "host mounts", "devices"},
-	template: "service.html",
-	more:     overviewOfService,
-}
+	members: func(s api.Service) client.InstanceFilter { return client.InstanceFilter{Service: s.ID} },
+	more:    overviewOfService,
+})
 
 func (s *Site) serviceRoutes() {
 	servicePages.register(s)
@@ -77,7 +77,7 @@ func newServiceForm(r *request) (page, error) {
 		return page{}, err
 	}
 	sorting.SortStable(workloads, nouns.ByName(nouns.Workloads.Name))
-	options, first := workloadPages.options(workloads), ""
+	options, first := workloadPages.untyped.options(nouns.Items(workloads)), ""
 	if len(options) > 0 {
 		first = options[0].Ref
 	}

@@ -8,16 +8,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var sshKeyPages = nounPages[api.SSHKey]{
-	Noun:    nouns.SSHKeys,
+var sshKeyPages = pagesOf(nouns.SSHKeys, nounPages{
 	word:    "SSH key",
 	about:   "Store your public key once, and choose it when you create a VM.",
 	example: []string{"create", "ssh-key", "laptop", "--file", "id_ed25519.pub"},
 	create:  "Add SSH key",
+}, itemHooks[api.SSHKey]{
 	loss: func(api.SSHKey) string {
 		return "New instances can no longer use it. Instances that were created with it still accept it."
 	},
-}
+})
 
 func (s *Site) sshKeyRoutes() {
 	sshKeyPages.register(s)

@@ -85,7 +85,7 @@ func tenantForm(r *request) (page, error) {
 	if r.Value("privileged") != "" {
 		words = append(words, "--create-privileged-containers")
 	}
-	pages := nounPages[api.Tenant]{Noun: nouns.Tenants, word: "tenant"}
+	pages := pagesOf(nouns.Tenants, nounPages{word: "tenant"}, itemHooks[api.Tenant]{})
 	return pages.newForm(r, "Create a tenant", r.command(words...), api.Tenant{SubnetBits: cluster.DefaultSubnetBits})
 }
 

@@ -78,7 +78,7 @@ func receiveImage(r *request, body *uploadBody) (api.Image, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), uploadTime+checkTime)
 	defer cancel()
 	wanted := uploaded(r)
-	c := imagePages.clientFor(r, wanted)
+	c := imagePages.untyped.clientFor(r, wanted)
 	created, err := c.CreateImage(ctx, api.CreateImage{Name: wanted.Name, Visibility: wanted.Visibility, Bytes: size, Digest: digest, Architecture: wanted.Architecture})
 	if err != nil {
 		return api.Image{}, err

@@ -57,7 +57,7 @@ func listUsers(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	if users, _, err = nouns.Users.Select(r.Context(), r.Client, users, query); err != nil {
+	if users, _, err = nouns.Select(r.Context(), r.Client, nouns.Users, users, query); err != nil {
 		return page{}, err
 	}
 	var waiting, others []userRow

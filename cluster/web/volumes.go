@@ -11,14 +11,15 @@ import (
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
-var volumePages = nounPages[api.Volume]{
-	Noun:    nouns.Volumes,
-	word:    "volume",
-	about:   "A volume keeps data when its instance is deleted, and can be attached to another one.",
-	example: []string{"create", "volume", "data", "--size", "10GiB"},
-	create:  "Create volume",
-	columns: "name, state, size, used, instance, target, backed up, age",
-	watch:   append([]string{api.ChangeMove}, copyChanges...),
+var volumePages = pagesOf(nouns.Volumes, nounPages{
+	word:     "volume",
+	about:    "A volume keeps data when its instance is deleted, and can be attached to another one.",
+	example:  []string{"create", "volume", "data", "--size", "10GiB"},
+	create:   "Create volume",
+	columns:  "name, state, size, used, instance, target, backed up, age",
+	watch:    append([]string{api.ChangeMove}, copyChanges...),
+	template: "volume.html",
+}, itemHooks[api.Volume]{
 	buttons: volumeButtons,
 	loss: func(v api.Volume) string {
 		if v.KeptFor == 0 {
@@ -26,9 +27,8 @@ var volumePages = nounPages[api.Volume]{
 		}
 		return "This volume of " + mib(v.SizeMiB) + " is deleted. You can undelete it from Deleted data " + forUpTo(v.KeptFor) + "."
 	},
-	template: "volume.html",
-	more:     func(r *request, v api.Volume) (any, error) { return r.copiesOf(subjectOfVolume(v)) },
-}
+	more: func(r *request, v api.Volume) (any, error) { return r.copiesOf(subjectOfVolume(v)) },
+})
 
 func volumeButtons(r *request, v api.Volume) (buttons []button) {
 	switch {
@@ -78,7 +78,7 @@ func newVolumeForm(r *request) (page, error) {
 	image, volume := volumeSource(r)
 	command := r.command(append([]string{"create", "volume", argument(r.text("name"), "data")},
 		flags("--size", r.text("size", "10GiB"), "--image", image, "--volume", volume, "--storage", r.text("storage"))...)...)
-	return volumePages.newForm(r, "Create a volume", command, map[string]any{"Images": imagePages.options(images), "Volumes": volumePages.options(volumes), "Left": r.quotaLeft(api.QuotaVolumes)})
+	return volumePages.newForm(r, "Create a volume", command, map[string]any{"Images": imagePages.untyped.options(nouns.Items(images)), "Volumes": volumePages.untyped.options(nouns.Items(volumes)), "Left": r.quotaLeft(api.QuotaVolumes)})
 }
 
 func createVolume(r *request) (outcome, error) {
@@ -104,7 +104,7 @@ func attachVolumeForm(r *request) (page, error) {
 		return page{}, err
 	}
 	instances, err := r.suggestedInstances()
-	words := append([]string{"attach", "volume", volumePages.Name(volume), argument(r.text("instance"), "INSTANCE")}, flags("--target", r.text("target"))...)
+	words := append([]string{"attach", "volume", volumePages.untyped.Name(volume), argument(r.text("instance"), "INSTANCE")}, flags("--target", r.text("target"))...)
 	if r.Value("read_only") != "" {
 		words = append(words, "--read-only")
 	}

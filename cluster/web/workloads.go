@@ -10,13 +10,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
-var workloadPages = nounPages[api.Workload]{
-	Noun:    nouns.Workloads,
-	word:    "workload",
-	about:   "A workload describes what instances run: an image, a command, and the resources that each one needs.",
-	example: []string{"create", "workload", "web.yaml"},
-	create:  "Create workload",
-	columns: "name, kind, image, vcpus, memory, visibility, description",
+var workloadPages = pagesOf(nouns.Workloads, nounPages{
+	word:     "workload",
+	about:    "A workload describes what instances run: an image, a command, and the resources that each one needs.",
+	example:  []string{"create", "workload", "web.yaml"},
+	create:   "Create workload",
+	columns:  "name, kind, image, vcpus, memory, visibility, description",
+	omit:     []string{"description", "environment"},
+	template: "workload.html",
+}, itemHooks[api.Workload]{
 	buttons: func(r *request, w api.Workload) []button {
 		if r.Tenant.ID == "" {
 			return nil
@@ -33,10 +35,8 @@ var workloadPages = nounPages[api.Workload]{
 		}
 		return "Its definition will be lost. This cannot be undone."
 	},
-	omit:     []string{"description", "environment"},
-	template: "workload.html",
-	more:     workloadUse,
-}
+	more: workloadUse,
+})
 
 func (s *Site) workloadRoutes() {
 	workloadPages.register(s)

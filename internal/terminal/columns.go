@@ -22,25 +22,40 @@ type Column[T any] struct {
 // field in JSON, with spaces for underscores, and [Text] shows the field. special has the columns
 // that show something else.
 func Columns[T any](titles string, special map[string]func(T) string) []Column[T] {
+	return ColumnsOf(reflect.TypeFor[T](), titles, special)
+}
+
+// ColumnsOf is [Columns] for items of the given type, which an interface T may hold.
+func ColumnsOf[T any](item reflect.Type, titles string, special map[string]func(T) string) []Column[T] {
 	var columns []Column[T]
-	fields := reflect.VisibleFields(reflect.TypeFor[T]())
-	for title := range strings.SplitSeq(titles, ", ") {
+	for _, title := range strings.Split(titles, ", ") {
 		value := special[title]
 		if value == nil {
-			value = field[T](fields, strings.ReplaceAll(title, " ", "_"))
+			text := fieldText(item, strings.ReplaceAll(title, " ", "_"))
+			value = func(item T) string { return text(item) }
 		}
 		columns = append(columns, Column[T]{Title: title, Value: value})
 	}
 	return columns
 }
 
-func field[T any](fields []reflect.StructField, name string) func(T) string {
-	for _, field := range fields {
+func fieldText(item reflect.Type, name string) func(any) string {
+	for _, field := range reflect.VisibleFields(item) {
 		if own, _, _ := strings.Cut(field.Tag.Get("json"), ","); own == name {
-			return func(item T) string { return Text(reflect.ValueOf(item).FieldByIndex(field.Index).Interface()) }
+			return func(item any) string { return Text(reflect.ValueOf(item).FieldByIndex(field.Index).Interface()) }
 		}
 	}
-	panic(fmt.Sprintf("%v has no field %s", reflect.TypeFor[T](), name)) // a slip of the program
+	panic(fmt.Sprintf("%v has no field %s", item, name)) // a slip of the program
+}
+
+// ConvertColumns returns the same columns for items of another type. One of the two types is an
+// interface that holds the other.
+func ConvertColumns[To, From any](columns []Column[From]) []Column[To] {
+	converted := make([]Column[To], len(columns))
+	for i, c := range columns {
+		converted[i] = Column[To]{c.Title, func(item To) string { return c.Value(any(item).(From)) }, c.Optional}
+	}
+	return converted
 }
 
 // Text writes a value for people. What is not known, a time or a pointer, is empty.

@@ -27,7 +27,7 @@ func Flag(watch *bool) cli.Flag {
 }
 
 // Types returns the types of changes that can alter the noun's list; nil if it has no watch.
-func Types[T any](n nouns.Noun[T]) []string {
+func Types(n *nouns.Any) []string {
 	switch own := n.Singular(); own {
 	case "certificate":
 		return nil
@@ -41,13 +41,13 @@ func Types[T any](n nouns.Noun[T]) []string {
 }
 
 // watched is a line of `list --watch`.
-type watched[T any] struct {
+type watched struct {
 	change string // added, changed or removed
-	item   T
+	item   any
 }
 
 // MarshalJSON adds the field change to those of the item.
-func (w watched[T]) MarshalJSON() ([]byte, error) {
+func (w watched) MarshalJSON() ([]byte, error) {
 	item, err := json.Marshal(w.item)
 	if err != nil {
 		return nil, err
@@ -56,24 +56,24 @@ func (w watched[T]) MarshalJSON() ([]byte, error) {
 }
 
 // Printer prints how a list differs from what it has printed before.
-type Printer[T any] struct {
-	Noun    nouns.Noun[T]
+type Printer struct {
+	Noun    *nouns.Any
 	Output  terminal.Output
 	Streams terminal.Streams
-	Columns func(first []T) []terminal.Column[T] // chooses them by the first list
+	Columns func(first []any) []terminal.Column[any] // chooses them by the first list
 
-	columns []terminal.Column[T]
-	write   func(watched[T]) error // nil before the first list
-	known   map[string]printed[T]  // by id
+	columns []terminal.Column[any]
+	write   func(watched) error // nil before the first list
+	known   map[string]printed  // by id
 }
 
-type printed[T any] struct {
-	item T
+type printed struct {
+	item any
 	text string // what must differ for the item to be printed again
 }
 
 // Watch prints a list and then its changes.
-func (p *Printer[T]) Watch(ctx context.Context, c *client.Client, list func() ([]T, error)) error {
+func (p *Printer) Watch(ctx context.Context, c *client.Client, list func() ([]any, error)) error {
 	return endOfWatch(c.OnChange(ctx, Types(p.Noun), func() (bool, error) {
 		items, err := list()
 		if err != nil {
@@ -91,11 +91,11 @@ func endOfWatch(err error) error {
 }
 
 // begin chooses the columns and their widths by the first list.
-func (p *Printer[T]) begin(items []T) error {
-	p.known, p.columns = map[string]printed[T]{}, p.Columns(items)
+func (p *Printer) begin(items []any) error {
+	p.known, p.columns = map[string]printed{}, p.Columns(items)
 	if p.Output.Template != "" { // it has no place for the kind of change
 		stream := terminal.NewStream(p.Streams.Out, p.Output, p.columns)
-		p.write = func(w watched[T]) error {
+		p.write = func(w watched) error {
 			if w.change == "removed" {
 				return nil
 			}
@@ -103,20 +103,20 @@ func (p *Printer[T]) begin(items []T) error {
 		}
 		return nil
 	}
-	columns := []terminal.Column[watched[T]]{{Title: "change", Value: func(w watched[T]) string { return w.change }}}
+	columns := []terminal.Column[watched]{{Title: "change", Value: func(w watched) string { return w.change }}}
 	for _, c := range p.columns {
-		columns = append(columns, terminal.Column[watched[T]]{Title: c.Title, Value: func(w watched[T]) string { return c.Value(w.item) }})
+		columns = append(columns, terminal.Column[watched]{Title: c.Title, Value: func(w watched) string { return c.Value(w.item) }})
 	}
-	var widest []watched[T]
+	var widest []watched
 	for _, item := range items {
-		widest = append(widest, watched[T]{"removed", item})
+		widest = append(widest, watched{"removed", item})
 	}
 	stream := terminal.NewStream(p.Streams.Out, p.Output, columns)
 	p.write = stream.Write
 	return stream.Begin(widest)
 }
 
-func (p *Printer[T]) replace(items []T) error {
+func (p *Printer) replace(items []any) error {
 	if p.write == nil {
 		if err := p.begin(items); err != nil {
 			return err
@@ -138,7 +138,7 @@ func (p *Printer[T]) replace(items []T) error {
 	return nil
 }
 
-func (p *Printer[T]) put(item T) (id string, err error) {
+func (p *Printer) put(item any) (id string, err error) {
 	data, err := json.Marshal(item)
 	if err != nil {
 		return "", err
@@ -156,28 +156,28 @@ func (p *Printer[T]) put(item T) (id string, err error) {
 		text = strings.Join(cells, "\t")
 	}
 	before, known := p.known[id]
-	p.known[id] = printed[T]{item, text}
+	p.known[id] = printed{item, text}
 	switch {
 	case !known:
-		return id, p.write(watched[T]{"added", item})
+		return id, p.write(watched{"added", item})
 	case before.text != text:
-		return id, p.write(watched[T]{"changed", item})
+		return id, p.write(watched{"changed", item})
 	}
 	return id, nil
 }
 
-func (p *Printer[T]) remove(id string) error {
+func (p *Printer) remove(id string) error {
 	before, known := p.known[id]
 	if !known {
 		return nil
 	}
 	delete(p.known, id)
-	return p.write(watched[T]{"removed", before.item})
+	return p.write(watched{"removed", before.item})
 }
 
 // Instances takes instances from the changes themselves. That shows every state, and does not
 // list thousands of instances again and again. Only the controller can search and page, though.
-func Instances(ctx context.Context, c *client.Client, p *Printer[api.Instance], filter client.InstanceFilter, query client.Query, list func() ([]api.Instance, error)) error {
+func Instances(ctx context.Context, c *client.Client, p *Printer, filter client.InstanceFilter, query client.Query, list func() ([]any, error)) error {
 	if query != (client.Query{Sort: query.Sort}) {
 		return p.Watch(ctx, c, list)
 	}
@@ -199,7 +199,7 @@ func Instances(ctx context.Context, c *client.Client, p *Printer[api.Instance], 
 				_, err = p.put(*change.Instance)
 			default:
 				if before, known := p.known[change.ID]; known && change.Instance != nil {
-					p.known[change.ID] = printed[api.Instance]{*change.Instance, before.text}
+					p.known[change.ID] = printed{*change.Instance, before.text}
 				}
 				err = p.remove(change.ID)
 			}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/aymanbagabas/go-udiff/lcs"
+
+	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
 // Merge applies the changes of two edits to their common base. It fails if they change the same or
@@ -22,7 +24,7 @@ func Merge(base, mine, theirs string) (merged string, ok bool) {
 			changes = append(changes, change{c.Start, c.End, strings.Join(to[c.ReplStart:c.ReplEnd], "")})
 		}
 	}
-	slices.SortFunc(changes, func(a, b change) int { return a.start - b.start })
+	sorting.Sort(changes, func(a, b change) int { return a.start - b.start })
 	var out strings.Builder
 	done := 0
 	for n, c := range slices.Compact(changes) {
