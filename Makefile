@@ -14,7 +14,7 @@ GO := go
 # for the network, and inlining adds up to a half to their compile time and size.
 # LDFLAGS sets the version. Go's own stamp writes to the user's module cache, also in tests that run as root.
 export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -buildvcs=false -gcflags=all=-dwarf=false \
-  $(foreach package,apiserver cli nouns web,'-gcflags=github.com/ciaocloud/ciao/cluster/$(package)=-dwarf=false -l'))
+  $(foreach package,controller/apiserver cli internal/nouns web,'-gcflags=github.com/ciaocloud/ciao/cluster/$(package)=-dwarf=false -l'))
 # Compiler and linker collect less garbage. What they build runs with the defaults.
 QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0

@@ -67,7 +67,7 @@ SELECT = $(MAKE) --no-print-directory -o test-deps -o bin/testmachine -o test-im
 
 .PHONY: test-systems
 test-systems: ## Use, upgrade and reboot ciao in clean Debian guests with systemd (two hours; SYSTEMS=13 tests only Debian 13)
-	@$(SELECT) TIER=release PKG=./singlevm/systemtest RUN='$(if $(SYSTEMS),^TestSystem.*Debian($(SYSTEMS))$$,^Test(System|Versions))'
+	@$(SELECT) TIER=release PKG=./singlevm/e2e/systemtest RUN='$(if $(SYSTEMS),^TestSystem.*Debian($(SYSTEMS))$$,^Test(System|Versions))'
 
 # Each name ends in a major version of Docker and an image store.
 NEWEST = $(addprefix test-engine-,29-containerd 28-containerd 26-graph 26-containerd 28-graph 29-graph)
@@ -83,23 +83,23 @@ RESTICS = $(addprefix test-restic-,newest 0.18 0.14)
 test-newest: $(NEWEST) test-qemu $(RESTICS) ## Repeat tests with Docker 26, 28 and 29, the newest QEMU, and three versions of restic
 
 newest-engines:
-	@singlevm/systemtest/newest bin/newest docker-{26,28,29}
+	@singlevm/e2e/systemtest/newest bin/newest docker-{26,28,29}
 
 # A test machine refuses to start unless its engine and image store match this variable.
 $(NEWEST): export CIAO_TEST_ENGINE = $(subst -,/,$*)
 $(NEWEST): test-engine-%: newest-engines
 	@echo "Docker $$CIAO_TEST_ENGINE"
-	@$(SELECT) TIER=release KIND=package PKG=./cluster/driver/container RUN='$(DRIVER_TESTS)'
+	@$(SELECT) TIER=release KIND=package PKG=./cluster/node/driver/container RUN='$(DRIVER_TESTS)'
 	@$(SELECT) TIER=slow PKG=./singlevm RUN='^TestMachine(SetupVerifyCleanup|GrantedGPU|$(COMPOSE_TEST))$$'
 
 test-qemu:
-	@singlevm/systemtest/newest bin/newest qemu
-	@PATH="$$PWD/bin/newest/qemu/bin:$$PATH" $(SELECT) TIER=slow PKG='./cluster/driver/vm/... ./cluster/storage/local ./ccloudvm/...'
+	@singlevm/e2e/systemtest/newest bin/newest qemu
+	@PATH="$$PWD/bin/newest/qemu/bin:$$PATH" $(SELECT) TIER=slow PKG='./cluster/node/driver/vm/... ./cluster/node/storage/local ./ccloudvm/...'
 
 $(RESTICS): test-restic-%:
-	@singlevm/systemtest/newest bin/newest restic-$*
+	@singlevm/e2e/systemtest/newest bin/newest restic-$*
 	@bin/newest/restic-$*/bin/restic version
-	@CIAO_TEST_RESTIC=$* $(SELECT) TIER=slow KIND=package PKG='./cluster/data/restic ./cluster/data/worker'
+	@CIAO_TEST_RESTIC=$* $(SELECT) TIER=slow KIND=package PKG='./cluster/node/data/restic ./cluster/node/data/worker'
 
 .PHONY: fuzz
 fuzz: ## Run each fuzz target for FUZZTIME (1m)
@@ -132,7 +132,7 @@ test-images: build
 	@hash caddy 2>/dev/null || internal/tree/unpack-package caddy
 
 # The CA of the tests of certificates.
-bin/pebble: cluster/controller/acme/acmetest/tools.mod
+bin/pebble: cluster/controller/net/acme/acmetest/tools.mod
 	@$(GO) build $(QUICK) -ldflags '-s -w' -modfile=$< -o $@ github.com/letsencrypt/pebble/v2/cmd/pebble && touch $@
 
 test-rclone: ; @internal/tree/get-program rclone
@@ -147,11 +147,11 @@ alias.browser = TIER=push KIND=browser
 alias.ceph = TIER=slow RUN='^Test(VolumesIn)?Ceph'
 alias.cluster = TIER=fast KIND=machine
 alias.code = TIER=push KIND=package PKG='$(or $(PACKAGES),$(PKG))'
-alias.compose = TIER=slow PKG=./singlevm/composetest
-alias.compose-long = TIER=release KIND=machine PKG=./singlevm/composetest
+alias.compose = TIER=slow PKG=./singlevm/e2e/composetest
+alias.compose-long = TIER=release KIND=machine PKG=./singlevm/e2e/composetest
 alias.edge = TIER=push RUN=MachineEdge
 alias.fuzz = TIER=slow PKG=./ssntp RUN=IdleConnections fuzz FUZZ=^ssntp FUZZTIME=3s
-alias.journey = TIER=slow PKG=./singlevm/journeytest
+alias.journey = TIER=slow PKG=./singlevm/e2e/journeytest
 alias.large = TIER=push KIND=package
 alias.long = TIER=release RUN='Machine(Chaos|CleanupAfterKill|ProvesDebian)|DevelopmentVM(Ciao|Tiny)'
 alias.machine = TIER=slow KIND=machine

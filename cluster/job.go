@@ -104,7 +104,7 @@ func (s JobSpec) WithDefaults() JobSpec {
 	return s
 }
 
-// Validate checks all but the schedule and its time zone, which package schedule checks. The error
+// Validate checks all but the schedule and its time zone, which package cron checks. The error
 // is of class ErrInvalid.
 func (s JobSpec) Validate() error {
 	var problems Problems

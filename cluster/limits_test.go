@@ -31,7 +31,7 @@ type constants struct {
 	scopes map[string]*types.Scope // by directory
 }
 
-// value is that of a name such as driver/vm.maxOutput, relative to this directory.
+// value is that of a name such as node/driver/vm.maxOutput, relative to this directory.
 func (c constants) value(name string) constant.Value {
 	c.t.Helper()
 	dot := strings.LastIndex(name, ".")
@@ -92,21 +92,21 @@ func limitsTable(c constants) string {
 	row("instances in the files of one `apply`", count("config.MaxFileInstances"))
 
 	of = "a [Compose](compose.md) project"
-	row("services", count("compose.maxServices"))
-	row("files that it reads", count("compose.maxReads")+", "+size("compose.maxBytes")+" in all")
-	row("nesting of `include` and `extends`", count("compose.maxDepth")+" levels")
-	row("text that its variables expand to", size("compose.maxExpansion"))
-	row("ports in port ranges", count("compose.maxPorts"))
-	row("a mounted folder", count("compose/supply.maxFolderEntries")+" files, "+size("compose/supply.maxFolderBytes"))
-	row("problems that an error lists", count("compose.maxProblems"))
+	row("services", count("deploy/compose.maxServices"))
+	row("files that it reads", count("deploy/compose.maxReads")+", "+size("deploy/compose.maxBytes")+" in all")
+	row("nesting of `include` and `extends`", count("deploy/compose.maxDepth")+" levels")
+	row("text that its variables expand to", size("deploy/compose.maxExpansion"))
+	row("ports in port ranges", count("deploy/compose.maxPorts"))
+	row("a mounted folder", count("deploy/compose/supply.maxFolderEntries")+" files, "+size("deploy/compose/supply.maxFolderBytes"))
+	row("problems that an error lists", count("deploy/compose.maxProblems"))
 	row("its stored source, or a manifest's", size(".MaxSourceBytes")+" as JSON, which is about "+bytesText(c.number(".MaxSourceBytes")*3/4)+" of files")
-	row("its earlier versions", count("controller/secret.maxEarlierSources")+", and "+size("controller/secret.maxEarlierBytes")+" for all of a tenant's projects; the oldest are deleted")
+	row("its earlier versions", count("controller/apps/secret.maxEarlierSources")+", and "+size("controller/apps/secret.maxEarlierBytes")+" for all of a tenant's projects; the oldest are deleted")
 
 	of = "a project in the web UI"
 	row("files", count("config/machine.MaxUploadFiles")+", "+size("config/machine.MaxUploadBytes")+" in all, "+count("config/machine.MaxUploadDepth")+" folders deep")
-	row("values of its Compose files, aliases expanded", count("compose.maxUploadValues"))
-	row("mounts", count("compose.maxUploadMounts"))
-	row("its env files, and text that its variables expand to", size("compose.maxUploadExpansion"))
+	row("values of its Compose files, aliases expanded", count("deploy/compose.maxUploadValues"))
+	row("mounts", count("deploy/compose.maxUploadMounts"))
+	row("its env files, and text that its variables expand to", size("deploy/compose.maxUploadExpansion"))
 
 	of = "a service"
 	row("instances", count(".MaxServiceCount"))
@@ -145,38 +145,38 @@ func limitsTable(c constants) string {
 	row("mounts of a shared volume, with those of other instances", count(".MaxVolumeMounts"))
 	row("external IPs", count(".MaxExternalIPsPerInstance"))
 	text := func(name string) string { return constant.StringVal(c.value(name)) }
-	row("log of a container", text("driver/container.logFiles")+" files of "+strings.Replace(text("driver/container.logFileSize"), "m", " MB", 1))
-	row("log of a job's container", text("driver/container.jobLogFiles")+" files of "+strings.Replace(text("driver/container.jobLogFileSize"), "m", " MB", 1))
-	row("log of a process", "2 files of "+size("driver/process.maxOutput"))
-	row("log of a VM", "2 files of "+size("driver/vm.maxOutput"))
-	row("[kept end](logs.md#previous-instances) of a log", count("launcher/logs.maxLines")+" lines, "+size("launcher/logs.maxLogBytes"))
-	row("kept logs of its tenant", count("controller/state.maxKeptLogs")+"; on one node "+size("launcher/logs.maxTenantBytes")+", and "+size("launcher/logs.maxNodeBytes")+" for all tenants")
+	row("log of a container", text("node/driver/container.logFiles")+" files of "+strings.Replace(text("node/driver/container.logFileSize"), "m", " MB", 1))
+	row("log of a job's container", text("node/driver/container.jobLogFiles")+" files of "+strings.Replace(text("node/driver/container.jobLogFileSize"), "m", " MB", 1))
+	row("log of a process", "2 files of "+size("node/driver/process.maxOutput"))
+	row("log of a VM", "2 files of "+size("node/driver/vm.maxOutput"))
+	row("[kept end](logs.md#previous-instances) of a log", count("node/launcher/logs.maxLines")+" lines, "+size("node/launcher/logs.maxLogBytes"))
+	row("kept logs of its tenant", count("controller/state.maxKeptLogs")+"; on one node "+size("node/launcher/logs.maxTenantBytes")+", and "+size("node/launcher/logs.maxNodeBytes")+" for all tenants")
 
 	of = "an image"
-	row("size", size("controller.DefaultMaxImage"), "`controller.max_image_mib`")
-	row("layers of an archive", count("imagearchive.MaxLayers"))
-	row("`VOLUME`s", count("imagearchive.MaxVolumes"))
-	row("labels, environment and other settings", size("imagearchive.MaxSettingsBytes"))
+	row("size", size("controller/usecase.DefaultMaxImage"), "`controller.max_image_mib`")
+	row("layers of an archive", count("internal/imagearchive.MaxLayers"))
+	row("`VOLUME`s", count("internal/imagearchive.MaxVolumes"))
+	row("labels, environment and other settings", size("internal/imagearchive.MaxSettingsBytes"))
 
 	of = "a move"
-	row("instances, volumes and snapshots", count("controller/move.maxRows")+", of which "+count("controller/move.maxSnapshots")+" snapshots")
-	row("moves that a node sends at a time; further ones wait", count("controller/move.movesPerNode"))
+	row("instances, volumes and snapshots", count("controller/nodes/move.maxRows")+", of which "+count("controller/nodes/move.maxSnapshots")+" snapshots")
+	row("moves that a node sends at a time; further ones wait", count("controller/nodes/move.movesPerNode"))
 
 	of = "a registry login"
 	row("user name", count(".MaxLoginUser")+" bytes")
 	row("password or token", size(".MaxLoginPassword"))
 
 	of = "a [channel](notifications.md)"
-	row("its address", size("controller/notify/send.maxAddress"))
-	row("recipients of mail", count("controller/notify/send.maxRecipients"))
-	row("entries of the status that it follows; further ones are only counted", count("controller/notify.maxOpen")+", of which "+count("controller/notify.maxWarnings")+" warnings")
+	row("its address", size("controller/status/notify/send.maxAddress"))
+	row("recipients of mail", count("controller/status/notify/send.maxRecipients"))
+	row("entries of the status that it follows; further ones are only counted", count("controller/status/notify.maxOpen")+", of which "+count("controller/status/notify.maxWarnings")+" warnings")
 
 	of = "a request"
 	row("instances", count(".MaxBatch"))
 	row("new and existing subnets that they are spread over", count("controller/state.maxSubnetsPerRequest"))
-	row("workloads of `ciao explain workload`", count("controller.maxExplained"))
-	row("JSON body", size("apiserver.MaxBody")+"; of a dry run or an explanation "+size("api.MaxDryRunBytes"))
-	row("command of `ciao exec`, with its variables", size("controller.maxCommand"))
+	row("workloads of `ciao explain workload`", count("controller/usecase.maxExplained"))
+	row("JSON body", size("controller/apiserver.MaxBody")+"; of a dry run or an explanation "+size("api.MaxDryRunBytes"))
+	row("command of `ciao exec`, with its variables", size("controller/usecase.maxCommand"))
 	row("problems that an error lists", count(".MaxProblems"))
 
 	of = "what a tenant stores"
@@ -191,33 +191,33 @@ func limitsTable(c constants) string {
 	row("instances with automatic ports or SSH, with `external: shared`", humanize.Comma(state.MaxPortBlocks))
 
 	of = "what a tenant has open at one controller"
-	row("logs, commands, consoles and copies", count("controller.MaxStreams"))
-	row("connections of `ciao port-forward`", count("controller.MaxForwards"))
-	row("watches (`--wait`, `--follow` of events, `/v1/watch`)", count("apiserver.MaxWatches"))
-	row("requests", count("apiserver.MaxRequests"))
-	row("requests with a body of more than "+size("apiserver.LargeBody"), count("apiserver.MaxLargeRequests"))
-	row("GET requests other than streams, watches and downloads; further ones wait", count("apiserver.MaxReads"))
-	row("dry runs, which `apply` makes first, and `explain workload`; further ones wait", count("apiserver.MaxBulkRequests"))
-	row("instances explained in a second; a workload counts as "+count("controller/explain.questionCost")+" more", count("controller/explain.tokensPerSecond")+", after the first "+count("controller/explain.maxTokens"))
-	row("connections", count("apiserver.MaxConnections"))
+	row("logs, commands, consoles and copies", count("controller/usecase.MaxStreams"))
+	row("connections of `ciao port-forward`", count("controller/usecase.MaxForwards"))
+	row("watches (`--wait`, `--follow` of events, `/v1/watch`)", count("controller/apiserver.MaxWatches"))
+	row("requests", count("controller/apiserver.MaxRequests"))
+	row("requests with a body of more than "+size("controller/apiserver.LargeBody"), count("controller/apiserver.MaxLargeRequests"))
+	row("GET requests other than streams, watches and downloads; further ones wait", count("controller/apiserver.MaxReads"))
+	row("dry runs, which `apply` makes first, and `explain workload`; further ones wait", count("controller/apiserver.MaxBulkRequests"))
+	row("instances explained in a second; a workload counts as "+count("controller/status/explain.questionCost")+" more", count("controller/status/explain.tokensPerSecond")+", after the first "+count("controller/status/explain.maxTokens"))
+	row("connections", count("controller/apiserver.MaxConnections"))
 
 	of = "requests without a credential, such as log-ins"
-	row("open from one address", count("apiserver.MaxAnonymousRequests"))
-	row("of those, for one client of the web UI", count("apiserver.MaxForwardedRequests"))
-	row("the body", size("apiserver.MaxAnonymousBody"))
+	row("open from one address", count("controller/apiserver.MaxAnonymousRequests"))
+	row("of those, for one client of the web UI", count("controller/apiserver.MaxForwardedRequests"))
+	row("the body", size("controller/apiserver.MaxAnonymousBody"))
 
 	of = "the cluster"
-	row("the embedded store", size("store.DefaultQuotaBytes"), "an external etcd")
-	row("one record in the store", size("store.MaxRowBytes"))
-	row("controllers", count(".MaxControllers")+", of which "+count("controller/members.maxVoters")+" vote")
+	row("the embedded store", size("controller/store.DefaultQuotaBytes"), "an external etcd")
+	row("one record in the store", size("controller/store.MaxRowBytes"))
+	row("controllers", count(".MaxControllers")+", of which "+count("controller/ha/members.maxVoters")+" vote")
 	row("events", humanize.Comma(events.Total.Rows)+", "+bytesText(events.Total.Bytes))
-	row("valid certificates of users and operators", count("controller.MaxCertificates"))
-	row("users that belong to no tenant", count("controller/user.MaxClusterUsers"))
-	row("of those, users who wait for their first role", count("controller/user.MaxNewcomers"))
-	row("operators' API keys", count("controller/user.MaxOperatorKeys"))
-	row("its own channels", count("controller/notify.maxClusterChannels"))
-	row("sessions of one user", count("controller/user.MaxSessions"))
-	row("traces", count("controller.keptTraces"))
+	row("valid certificates of users and operators", count("controller/usecase.MaxCertificates"))
+	row("users that belong to no tenant", count("controller/auth/user.MaxClusterUsers"))
+	row("of those, users who wait for their first role", count("controller/auth/user.MaxNewcomers"))
+	row("operators' API keys", count("controller/auth/user.MaxOperatorKeys"))
+	row("its own channels", count("controller/status/notify.maxClusterChannels"))
+	row("sessions of one user", count("controller/auth/user.MaxSessions"))
+	row("traces", count("controller/usecase.keptTraces"))
 
 	of = "a member of an [edge](edge.md)"
 	row("containers in one `edge run`", count("edge/edgeapi.MaxContainers")+", "+size("edge/edgeapi.maxRun"))

@@ -8,8 +8,8 @@ import (
 
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/vm"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/cluster/node/driver/vm"
 )
 
 // accelerator says in one sentence how this machine runs virtual machines and why, or why it

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
-	"github.com/ciaocloud/ciao/cluster/storage/ceph/miniceph"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph/miniceph"
 	"github.com/ciaocloud/ciao/internal/packages"
 )
 

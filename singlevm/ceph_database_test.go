@@ -18,11 +18,11 @@ import (
 	"github.com/ciaocloud/ciao/bat/programs"
 	"github.com/ciaocloud/ciao/bat/programs/programstest"
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/container"
-	"github.com/ciaocloud/ciao/cluster/storage/ceph/cephtest"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph/cephtest"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/wait"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/storage/ceph/cephtest"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph/cephtest"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // guestCounts counts for ever on its second disk, whatever errors it gets: in block 0 after its

@@ -13,8 +13,8 @@ import (
 	"github.com/google/nftables/xt"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/vm"
-	"github.com/ciaocloud/ciao/cluster/launcher"
+	"github.com/ciaocloud/ciao/cluster/node/driver/vm"
+	"github.com/ciaocloud/ciao/cluster/node/launcher"
 	"github.com/ciaocloud/ciao/internal/packages"
 )
 

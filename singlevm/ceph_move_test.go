@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/storage/ceph/cephtest"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph/cephtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 

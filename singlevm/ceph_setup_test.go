@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/storage/ceph/cephtest"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph/cephtest"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // ownCeph is the Ceph that `setup --ceph` starts.

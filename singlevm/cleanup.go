@@ -16,13 +16,13 @@ import (
 
 	"github.com/ciaocloud/ciao/bat/outside"
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/data/sandbox"
-	"github.com/ciaocloud/ciao/cluster/driver/container"
-	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 	"github.com/ciaocloud/ciao/cluster/install"
-	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
+	"github.com/ciaocloud/ciao/cluster/node/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container/netplugin"
+	"github.com/ciaocloud/ciao/cluster/node/launcher"
 )
 
 // engineTimeout bounds cleanup's question to an engine that may be dead.

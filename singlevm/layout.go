@@ -3,7 +3,7 @@ package singlevm
 import (
 	"path/filepath"
 
-	"github.com/ciaocloud/ciao/cluster/storage/ceph/miniceph"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph/miniceph"
 )
 
 // Names and addresses of the cluster's underlay. 198.51.100.0/24 is TEST-NET-2 (RFC 5737), as

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // TestMachineAnsible runs examples/ansible against a Debian VM, as its page describes.

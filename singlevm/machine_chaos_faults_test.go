@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // deck deals each of its cards once, in random order, before any comes again.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/chaostest"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backup"
+	"github.com/ciaocloud/ciao/cluster/test/chaostest"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // The node with the CNCI loses its power, and later its network. Each time a stand-in serves the

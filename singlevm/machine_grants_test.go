@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // standIns gives the test machine its own /dev, which it otherwise shares with the host, and a disk

@@ -22,9 +22,9 @@ import (
 	"github.com/ciaocloud/ciao/bat/programs/programstest"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller/acme/acmetest"
+	"github.com/ciaocloud/ciao/cluster/controller/net/acme/acmetest"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // `setup --ingress` refuses a taken port, works on an existing cluster, and can be undone.

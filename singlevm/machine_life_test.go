@@ -18,7 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // A virtual machine is created, runs, is stopped, started and deleted, and at each of these steps

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // countingProject's programs number their lines, and say how many they printed when they stop. web

@@ -17,7 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // TestMachineMonitoring has a real Prometheus watch a cluster by the files in examples/monitoring.

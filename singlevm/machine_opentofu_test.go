@@ -17,12 +17,12 @@ import (
 	"github.com/ciaocloud/ciao/bat/programs"
 	"github.com/ciaocloud/ciao/bat/programs/programstest"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/data/restic/restictest"
+	"github.com/ciaocloud/ciao/cluster/node/data/restic/restictest"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
-	"github.com/ciaocloud/ciao/singlevm/tofutest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/tofutest"
 )
 
 // tofuImages makes two versions of the database, and of an application that shows its rows.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // The writer numbers its writes across two volumes. Its large file never settles, so every pause

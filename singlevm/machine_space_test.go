@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // An endless log affects only its own tenant, who can then grow its volume or delete the log.

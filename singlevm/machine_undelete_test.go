@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/storage/trash"
+	"github.com/ciaocloud/ciao/cluster/node/storage/trash"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // Each command that docs/use/data.md lists deletes data, and undelete brings it back.

@@ -14,7 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // after a request; by then the node has begun with most of them

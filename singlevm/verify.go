@@ -17,7 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/driver/vm"
+	"github.com/ciaocloud/ciao/cluster/node/driver/vm"
 	"github.com/ciaocloud/ciao/internal/hint"
 )
 

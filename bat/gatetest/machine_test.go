@@ -103,7 +103,7 @@ func TestMachineGateStopsAFault(t *testing.T) {
 // buildFaultyCiao builds a ciao whose API omits the kind of tenants' workloads.
 func buildFaultyCiao(t *testing.T) {
 	const original = "as := api.NewWorkload(w.Name, w.Visibility, w.Spec)\n"
-	source, err := filepath.Abs(checkout + "/cluster/apiserver/convert.go")
+	source, err := filepath.Abs(checkout + "/cluster/controller/apiserver/convert.go")
 	require.NoError(t, err)
 	text, err := os.ReadFile(source)
 	require.NoError(t, err)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/internal/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 

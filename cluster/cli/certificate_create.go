@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/client/loginfile"
+	"github.com/ciaocloud/ciao/cluster/internal/loginfile"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 var cncis = declare(nouns.CNCIs, noun{

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
-	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -108,11 +108,11 @@ func TestByLabel(t *testing.T) {
 func TestEveryWatchedNounHasAWatch(t *testing.T) {
 	parallel(t)
 	for plural := range strings.FieldsSeq(works(t, "__completeNoDesc", "list", "")) {
-		kind := controller.ChangeKind(nouns.Singular(plural))
-		if plural == ":4" || kind == controller.ChangeAudit {
+		kind := usecase.ChangeKind(nouns.Singular(plural))
+		if plural == ":4" || kind == usecase.ChangeAudit {
 			continue
 		}
-		if has := strings.Contains(works(t, "list", plural, "--help"), "--watch"); has != (slices.Contains(controller.ChangeKinds(), kind) || plural == "projects") {
+		if has := strings.Contains(works(t, "list", plural, "--help"), "--watch"); has != (slices.Contains(usecase.ChangeKinds(), kind) || plural == "projects") {
 			t.Errorf("list %s has --watch: %t", plural, has)
 		}
 	}
@@ -191,7 +191,7 @@ func TestFollowMoreLogsThanStreams(t *testing.T) {
 	scale()
 	until := inBackground(t, "logs", "shop", "--follow")
 	seen := map[string]bool{strings.Fields(until("started"))[0]: true}
-	count = controller.MaxStreams + 2
+	count = usecase.MaxStreams + 2
 	for scale(); len(seen) < count; {
 		seen[strings.Fields(until("started"))[0]] = true
 	}

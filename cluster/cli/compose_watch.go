@@ -7,11 +7,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster/cli/live"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/composewatch"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/client/logmerge"
-	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -46,12 +46,12 @@ func (m *composer) upAndWatch(ctx context.Context, run *cli.Context, p *project.
 		return terminal.Usage("a watch reads the Compose files again, so they cannot come from standard input; pass a file to -f")
 	}
 	m.flags.NoDeps = true
-	options := live.Options{NoBuild: o.Supply.NoBuild, Timeout: o.Timeout, Output: streams.Out}
+	options := composewatch.Options{NoBuild: o.Supply.NoBuild, Timeout: o.Timeout, Output: streams.Out}
 	options.Load = func(services []string) (*compose.Project, error) { return m.load(run, services) }
 	if !o.watch.quiet {
 		options.Progress = streams.Err
 	}
-	edits, err := live.Start(ctx, p, files, options)
+	edits, err := composewatch.Start(ctx, p, files, options)
 	if err != nil {
 		return err
 	}

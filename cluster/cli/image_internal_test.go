@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/imageupload"
+	"github.com/ciaocloud/ciao/cluster/internal/imageupload"
 )
 
 // paced is a reader that takes its time for every piece.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/cli/intel"
-	"github.com/ciaocloud/ciao/cluster/cli/listwatch"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/intel"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/listwatch"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/client/keyfile"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/keyfile"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )

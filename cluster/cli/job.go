@@ -13,8 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/cluster/internal/cron"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -95,7 +95,7 @@ func (s *session) createJob() *cli.Command {
 			}
 			return shown(s, user, detailsOf(nouns.Jobs), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
 				job, err := c.CreateJob(ctx, args[0], request)
-				warn(streams.Err, schedule.Warnings("job "+job.Name, job.ID, job.Schedule)...)
+				warn(streams.Err, cron.Warnings("job "+job.Name, job.ID, job.Schedule)...)
 				return job, workloads.hint(ctx, c, request.Workload, err)
 			})(run)
 		},
@@ -124,7 +124,7 @@ func (s *session) updateJob() *cli.Command {
 				if _, err := guarded.PutJob(ctx, args[0], request); err != nil {
 					return job, workloads.hint(ctx, c, request.Workload, err)
 				}
-				warn(streams.Err, schedule.Warnings("job "+job.Name, job.ID, request.Schedule)...)
+				warn(streams.Err, cron.Warnings("job "+job.Name, job.ID, request.Schedule)...)
 				return c.Job(ctx, job.ID)
 			})(run)
 		},

@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 // namesTimeout bounds lookups whose result only improves the output.

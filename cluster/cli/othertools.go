@@ -3,7 +3,7 @@ package cli
 import (
 	"strings"
 
-	"github.com/ciaocloud/ciao/cluster/cli/othertools"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 

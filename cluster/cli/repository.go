@@ -12,8 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/cluster/internal/cron"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -129,7 +129,7 @@ up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default
 					return r, err
 				}
 				r, err = s.ownerOfRepository(run, c).CreateRepository(ctx, request)
-				warn(streams.Err, schedule.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
+				warn(streams.Err, cron.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
 				switch file := run.String("password-file"); { // never printed: it may be a password
 				case generated && cluster.CauseOf(err) == cluster.CausePassword:
 					return r, also(fmt.Errorf("%w: a repository exists at that address, but the --password-file does not; name the file with its password", cluster.ErrInvalid), os.Remove(file))
@@ -173,7 +173,7 @@ func (s *session) updateRepository() *cli.Command {
 					return r, err
 				}
 				r, err = s.ownerOfRepository(run, c).UpdateRepository(ctx, args[0], request)
-				warn(streams.Err, schedule.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
+				warn(streams.Err, cron.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
 				return r, repositories.hint(ctx, c, args[0], err)
 			})(run)
 		},

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/simulation"
+	"github.com/ciaocloud/ciao/cluster/daemon/simulation"
 )
 
 func TestSimulateNeedsNoCluster(t *testing.T) {

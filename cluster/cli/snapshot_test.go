@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
 )
 
 const database = `name: shop

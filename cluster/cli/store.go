@@ -8,10 +8,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backupfile"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 

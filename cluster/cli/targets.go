@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/client/logmerge"
+	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 )
 
 // targets are the arguments of commands that accept a service, or also a job, in place of an

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 

@@ -6,8 +6,8 @@ import (
 	"io"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/config/foreign"
 	"github.com/ciaocloud/ciao/cluster/config/machine"
+	"github.com/ciaocloud/ciao/cluster/internal/foreign"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/config/foreign"
+	"github.com/ciaocloud/ciao/cluster/internal/foreign"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/cluster/internal/cron"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -95,7 +95,7 @@ func (r *reading) job(j Job, in part) {
 		return
 	}
 	r.Jobs, r.jobs = append(r.Jobs, j), append(r.jobs, in)
-	r.validateOwner("job", j.Name, j.Workload, in, schedule.Validate(j.JobSpec))
+	r.validateOwner("job", j.Name, j.Workload, in, cron.Validate(j.JobSpec))
 	r.refuseZero(in, "count", j.Count == 0, "1")
 	r.refuseZero(in, "parallel", j.Parallel == 0, "1")
 	r.refuseZero(in, "keep", j.Keep == 0, "1")

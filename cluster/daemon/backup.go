@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
-	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
-	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backupfile"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdstore"
 )
 
 // Saved says what a backup or a store holds.

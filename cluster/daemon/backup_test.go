@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
-	"github.com/ciaocloud/ciao/cluster/store/etcdtest"
-	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backupfile"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdtest"
+	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -32,11 +32,11 @@ func TestBackupOfAnEtcdCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	service, err := controller.New(controller.Config{Store: db})
+	service, err := usecase.New(usecase.Config{Store: db})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := service.CreateTenant(t.Context(), controller.TenantRequest{Name: "blue"}); err != nil {
+	if _, err := service.CreateTenant(t.Context(), usecase.TenantRequest{Name: "blue"}); err != nil {
 		t.Fatal(err)
 	}
 	name := filepath.Join(t.TempDir(), "b")
@@ -44,7 +44,7 @@ func TestBackupOfAnEtcdCluster(t *testing.T) {
 	if err != nil || saved.Rows < 3 || saved.Cluster != "lab" {
 		t.Fatalf("%+v, %v", saved, err)
 	}
-	if _, err := service.CreateTenant(t.Context(), controller.TenantRequest{Name: "green"}); err != nil {
+	if _, err := service.CreateTenant(t.Context(), usecase.TenantRequest{Name: "green"}); err != nil {
 		t.Fatal(err)
 	}
 	e.Config.Controller.Directory = filepath.Join(t.TempDir(), "controller")

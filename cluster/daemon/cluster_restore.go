@@ -13,19 +13,19 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
-	"github.com/ciaocloud/ciao/cluster/controller/recovery"
-	"github.com/ciaocloud/ciao/cluster/controller/secret"
+	"github.com/ciaocloud/ciao/cluster/controller/apps/secret"
+	"github.com/ciaocloud/ciao/cluster/controller/blob"
+	"github.com/ciaocloud/ciao/cluster/controller/data/clusterbackup"
+	"github.com/ciaocloud/ciao/cluster/controller/nodes/lostnode"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/data/restic"
-	"github.com/ciaocloud/ciao/cluster/data/sandbox"
-	"github.com/ciaocloud/ciao/cluster/storage/ceph"
-	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
-	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
-	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
+	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/node/data/restic"
+	"github.com/ciaocloud/ciao/cluster/node/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -148,7 +148,7 @@ func (a *Archive) Restore(ctx context.Context, settings config.Cluster) (report 
 }
 
 // site finds out which disks are still in the Ceph pool of the cluster file.
-func (e Environment) site(ctx context.Context) (site recovery.Site, err error) {
+func (e Environment) site(ctx context.Context) (site lostnode.Site, err error) {
 	hostname, _ := os.Hostname()
 	site.Hostname = cmp.Or(e.Config.Launcher.Hostname, hostname)
 	if e.Config.Storage.Ceph.Pool == "" {
@@ -191,24 +191,24 @@ func loadStore(ctx context.Context, name string) (*store.DB, backup.Header, erro
 	return db, saved.Header, err
 }
 
-func (a *Archive) relocate(ctx context.Context, db *store.DB, saved backup.Authority, site recovery.Site) (recovery.Relocation, error) {
+func (a *Archive) relocate(ctx context.Context, db *store.DB, saved backup.Authority, site lostnode.Site) (lostnode.Relocation, error) {
 	authority, err := certs.ParseAuthority([]byte(saved.Certificate + saved.Key))
 	if err != nil {
-		return recovery.Relocation{}, err
+		return lostnode.Relocation{}, err
 	}
 	vault, err := secret.New(db, authority)
 	if err != nil {
-		return recovery.Relocation{}, err
+		return lostnode.Relocation{}, err
 	}
 	manager := &clusterbackup.Manager{Store: db, Vault: vault, Keys: authority}
 	if err := manager.Reattach(ctx, a.manifest, a.Source); err != nil {
-		return recovery.Relocation{}, err
+		return lostnode.Relocation{}, err
 	}
 	site.Repository = a.manifest.Repository
-	return recovery.Relocate(ctx, db, site)
+	return lostnode.Relocate(ctx, db, site)
 }
 
-func (a *Archive) report(head backup.Header, result recovery.Relocation, settings config.Cluster) (lines []string) {
+func (a *Archive) report(head backup.Header, result lostnode.Relocation, settings config.Cluster) (lines []string) {
 	const format = "2006-01-02 15:04 MST"
 	say := func(format string, arguments ...any) { lines = append(lines, fmt.Sprintf(format, arguments...)) }
 	say("Restored cluster %s from backup %.8s of %s.", head.Cluster, a.ID, head.Time.Format(format))

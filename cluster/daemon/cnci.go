@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/cnci"
 	"github.com/ciaocloud/ciao/cluster/config"
-	driver "github.com/ciaocloud/ciao/cluster/driver/cnci"
-	"github.com/ciaocloud/ciao/cluster/health"
+	"github.com/ciaocloud/ciao/cluster/internal/health"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/cluster/network/cnci"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
+	driver "github.com/ciaocloud/ciao/cluster/node/driver/cnci"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

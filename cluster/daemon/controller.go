@@ -13,24 +13,24 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/apiserver"
-	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/controller/audit"
-	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver"
+	"github.com/ciaocloud/ciao/cluster/controller/apps/secret"
+	"github.com/ciaocloud/ciao/cluster/controller/auth/audit"
+	"github.com/ciaocloud/ciao/cluster/controller/auth/carotation"
+	"github.com/ciaocloud/ciao/cluster/controller/blob"
+	"github.com/ciaocloud/ciao/cluster/controller/data/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/ha/members"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
-	"github.com/ciaocloud/ciao/cluster/controller/members"
-	"github.com/ciaocloud/ciao/cluster/controller/notify"
-	"github.com/ciaocloud/ciao/cluster/controller/notify/send"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
-	"github.com/ciaocloud/ciao/cluster/controller/rotation"
-	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/status/notify"
+	"github.com/ciaocloud/ciao/cluster/controller/status/notify/send"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	storebackup "github.com/ciaocloud/ciao/cluster/controller/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/cluster/scheduler/standby"
-	"github.com/ciaocloud/ciao/cluster/store"
-	storebackup "github.com/ciaocloud/ciao/cluster/store/backup"
-	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -154,10 +154,10 @@ func (d controllerDaemon) serve(ctx context.Context, listener net.Listener, db *
 
 // halves are a controller: its use cases, and the reconciler that carries out what they record.
 type halves struct {
-	*controller.Controller
+	*usecase.Controller
 	*leadership
 	secrets  *secret.Vault
-	rotation *rotation.Manager
+	rotation *carotation.Manager
 	replica  *replica // nil unless the store is replicated
 }
 
@@ -187,8 +187,8 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 		return both, err
 	}
 	both.replica = d.newReplica(db, both.secrets, blobs)
-	settings := controller.Config{
-		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, JoinTimeout: e.scaled(controller.DefaultJoinTimeout), Address: address,
+	settings := usecase.Config{
+		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, JoinTimeout: e.scaled(usecase.DefaultJoinTimeout), Address: address,
 		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), RevokedFile: e.Config.PKI.Revoked, Disks: e.Config.Storage.Disks(), Filesystems: e.Config.Storage.Filesystems, Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
 		Volatile: e.Config.Controller.Store.Memory, KeepDeleted: e.Config.Controller.KeepsDeleted(),
 	}
@@ -196,10 +196,10 @@ func (d controllerDaemon) halves(db *store.DB) (both halves, err error) {
 	if both.replica != nil {
 		settings.Mirror, files.mirror = both.replica.images, both.replica.images
 	}
-	if both.Controller, err = controller.New(settings); err != nil {
+	if both.Controller, err = usecase.New(settings); err != nil {
 		return both, err
 	}
-	both.rotation = &rotation.Manager{Store: db, Authority: authority, Vault: both.secrets, Self: e.ownNode(), Logins: both.OutdatedLogins}
+	both.rotation = &carotation.Manager{Store: db, Authority: authority, Vault: both.secrets, Self: e.ownNode(), Logins: both.OutdatedLogins}
 	both.leadership = &leadership{config: reconciler.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, Address: address, Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(),
 		Lone: e.loneAddresses(), KeepDeleted: e.Config.Controller.KeepsDeleted(),

@@ -9,13 +9,13 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/container"
-	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
-	"github.com/ciaocloud/ciao/cluster/driver/process"
-	"github.com/ciaocloud/ciao/cluster/driver/vm"
-	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/cluster/node/driver"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container/netplugin"
+	"github.com/ciaocloud/ciao/cluster/node/driver/process"
+	"github.com/ciaocloud/ciao/cluster/node/driver/vm"
+	"github.com/ciaocloud/ciao/cluster/node/launcher"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

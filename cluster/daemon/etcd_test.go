@@ -20,9 +20,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/etcdtest"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdtest"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -204,10 +204,10 @@ func recordThrough(t *testing.T, etcd *etcdtest.Cluster, member int, name string
 	})
 	must(t, err)
 	defer state.Close()
-	other, err := controller.New(controller.Config{Store: state})
+	other, err := usecase.New(usecase.Config{Store: state})
 	must(t, err)
 	eventually(t, "etcd answers through the member", func() bool {
-		_, err = other.CreateTenant(t.Context(), controller.TenantRequest{Name: name})
+		_, err = other.CreateTenant(t.Context(), usecase.TenantRequest{Name: name})
 		return !errors.Is(err, cluster.ErrUnavailable)
 	})
 	if !errors.Is(err, cluster.ErrExists) {

@@ -13,15 +13,15 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/simulate"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backupfile"
 	"github.com/ciaocloud/ciao/cluster/install"
-	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/cluster/node/driver"
+	"github.com/ciaocloud/ciao/cluster/node/driver/simulate"
+	"github.com/ciaocloud/ciao/cluster/node/launcher"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
@@ -183,7 +183,7 @@ func (n node) launch(t *testing.T) *atomic.Int32 {
 func TestStoreIsKeptBeforeItIsMigrated(t *testing.T) {
 	var e Environment
 	e.Config.Name, e.Config.TimeScale, e.Config.Controller.Directory, e.Log = "lab", 1, t.TempDir(), new(safeBuffer)
-	if _, _, err := e.RestoreStore(t.Context(), "../controller/testdata/store-0.backup", backupfile.Restoring{}); err != nil {
+	if _, _, err := e.RestoreStore(t.Context(), "../controller/usecase/testdata/store-0.backup", backupfile.Restoring{}); err != nil {
 		t.Fatal(err)
 	}
 	// A partial backup, left by a controller that crashed while writing it.

@@ -8,15 +8,15 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ciaocloud/ciao/cluster/controller/acme"
-	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
-	"github.com/ciaocloud/ciao/cluster/controller/election"
+	"github.com/ciaocloud/ciao/cluster/controller/data/clusterbackup"
+	"github.com/ciaocloud/ciao/cluster/controller/ha/election"
+	"github.com/ciaocloud/ciao/cluster/controller/ha/members"
 	"github.com/ciaocloud/ciao/cluster/controller/leader"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
-	"github.com/ciaocloud/ciao/cluster/controller/members"
-	"github.com/ciaocloud/ciao/cluster/controller/notify"
+	"github.com/ciaocloud/ciao/cluster/controller/net/acme"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/status/notify"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/backupfile"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backupfile"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -74,11 +74,11 @@ func TestMemoryStoreRefusesWhatItWouldLose(t *testing.T) {
 	_, refusals["check"] = e.CheckStore(t.Context())
 	_, _, refusals["restore"] = e.RestoreStore(t.Context(), "lab.backup", backupfile.Restoring{})
 	require.NoError(t, withStore(t, e, func(db *store.DB) {
-		c, err := controller.New(controller.Config{Store: db, Volatile: true})
+		c, err := usecase.New(usecase.Config{Store: db, Volatile: true})
 		require.NoError(t, err)
-		tenant, err := c.CreateTenant(t.Context(), controller.TenantRequest{Name: "blue"})
+		tenant, err := c.CreateTenant(t.Context(), usecase.TenantRequest{Name: "blue"})
 		require.NoError(t, err)
-		_, refusals["volume"] = c.CreateVolume(t.Context(), tenant.ID, controller.VolumeRequest{SizeMiB: 16})
+		_, refusals["volume"] = c.CreateVolume(t.Context(), tenant.ID, usecase.VolumeRequest{SizeMiB: 16})
 		with := func(ephemeral bool) error {
 			spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Volumes: []cluster.VolumeSpec{{SizeMiB: 16, Ephemeral: ephemeral}}}
 			_, err := state.Site{Volatile: true}.Template(db.Latest(), tenant.ID, cluster.Workload{Spec: spec})

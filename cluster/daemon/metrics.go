@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/metrics"
+	"github.com/ciaocloud/ciao/cluster/internal/metrics"
 )
 
 // metricsPause is how long a daemon waits before it tries again to serve its metrics.

@@ -7,15 +7,15 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/data/move"
-	"github.com/ciaocloud/ciao/cluster/data/move/movehost"
-	"github.com/ciaocloud/ciao/cluster/data/transfer"
-	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
-	"github.com/ciaocloud/ciao/cluster/storage"
-	"github.com/ciaocloud/ciao/cluster/storage/ceph"
-	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/node/data/move"
+	"github.com/ciaocloud/ciao/cluster/node/data/move/movehost"
+	"github.com/ciaocloud/ciao/cluster/node/data/transfer"
+	"github.com/ciaocloud/ciao/cluster/node/data/worker"
+	"github.com/ciaocloud/ciao/cluster/node/storage"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph"
+	"github.com/ciaocloud/ciao/cluster/node/storage/local"
 )
 
 // movePort returns the port on which a node receives moves; zero if it has no compute role.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/outbound"
+	"github.com/ciaocloud/ciao/cluster/internal/outbound"
 )
 
 // outboundProxy returns the proxy for servers outside the cluster: that of the cluster file, or

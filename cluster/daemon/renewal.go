@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -56,7 +56,7 @@ func (e Environment) renewOwn(ctx context.Context, authority *certs.Authority, l
 
 // recordAdmin keeps this machine's admin.pem in the list of certificates, also after the file is
 // renewed or replaced.
-func (d controllerDaemon) recordAdmin(ctx context.Context, c *controller.Controller) error {
+func (d controllerDaemon) recordAdmin(ctx context.Context, c *usecase.Controller) error {
 	hostname, _ := os.Hostname() // the node's name takes precedence
 	for {
 		if admin, err := certs.LoadCertificate(d.Config.PKI.AdminFile()); err == nil {

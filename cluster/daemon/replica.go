@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/blob"
-	"github.com/ciaocloud/ciao/cluster/blob/mirror"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/controller/blob"
+	"github.com/ciaocloud/ciao/cluster/controller/blob/mirror"
+	"github.com/ciaocloud/ciao/cluster/controller/ha/members"
+	"github.com/ciaocloud/ciao/cluster/controller/ha/members/settings"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
-	"github.com/ciaocloud/ciao/cluster/controller/members"
-	"github.com/ciaocloud/ciao/cluster/controller/members/settings"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 

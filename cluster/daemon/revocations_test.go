@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -40,7 +40,7 @@ func TestRevocationsReachEveryController(t *testing.T) {
 			must(t, err)
 			db, err := memory.Open(t.Context(), state.Schema(), nil)
 			must(t, err)
-			c, err := controller.New(controller.Config{Store: db, Revocations: one.list})
+			c, err := usecase.New(usecase.Config{Store: db, Revocations: one.list})
 			must(t, err)
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan error, 1)

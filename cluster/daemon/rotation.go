@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/cnci"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/cluster/node/driver"
+	"github.com/ciaocloud/ciao/cluster/node/driver/cnci"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/controller/volatile"
-	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
-	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
-	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdstore"
+	"github.com/ciaocloud/ciao/cluster/controller/store/volatile"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 

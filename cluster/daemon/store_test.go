@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/store/etcdtest"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdtest"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 )
 
 // onEtcd is the environment of a controller whose store is in an etcd cluster.
@@ -23,7 +23,7 @@ func onEtcd(etcd *etcdtest.Cluster) Environment {
 // file finds, and a cluster with another prefix does not.
 func TestControllersShareAnEtcdCluster(t *testing.T) {
 	e := onEtcd(etcdtest.New(t))
-	open := func(e Environment) *controller.Controller {
+	open := func(e Environment) *usecase.Controller {
 		t.Helper()
 		state, err := e.openStore(t.Context(), slog.New(slog.DiscardHandler))
 		if err != nil {
@@ -34,20 +34,20 @@ func TestControllersShareAnEtcdCluster(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		service, err := controller.New(controller.Config{Store: state})
+		service, err := usecase.New(usecase.Config{Store: state})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return service
 	}
-	if _, err := open(e).CreateTenant(t.Context(), controller.TenantRequest{Name: "blue"}); err != nil {
+	if _, err := open(e).CreateTenant(t.Context(), usecase.TenantRequest{Name: "blue"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := open(e).Tenant(t.Context(), controller.Operator, "blue"); err != nil {
+	if _, err := open(e).Tenant(t.Context(), usecase.Operator, "blue"); err != nil {
 		t.Errorf("another controller: %v", err)
 	}
 	e.Config.Controller.Store.Prefix = "ciao/other"
-	if _, err := open(e).Tenant(t.Context(), controller.Operator, "blue"); err == nil {
+	if _, err := open(e).Tenant(t.Context(), usecase.Operator, "blue"); err == nil {
 		t.Error("another cluster sees the tenant")
 	}
 	e.Config.Controller.Store.Key = "/nowhere.pem"

@@ -3,13 +3,13 @@ package daemon
 import (
 	"path/filepath"
 
-	"github.com/ciaocloud/ciao/cluster/data/restic"
-	"github.com/ciaocloud/ciao/cluster/data/sandbox"
-	"github.com/ciaocloud/ciao/cluster/data/worker"
-	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
-	"github.com/ciaocloud/ciao/cluster/storage"
-	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/node/data/restic"
+	"github.com/ciaocloud/ciao/cluster/node/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/node/data/worker"
+	"github.com/ciaocloud/ciao/cluster/node/launcher"
+	"github.com/ciaocloud/ciao/cluster/node/storage"
+	"github.com/ciaocloud/ciao/cluster/node/storage/local"
 )
 
 // worker assembles the node's runner of data tasks.

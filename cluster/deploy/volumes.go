@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/volumename"
+	"github.com/ciaocloud/ciao/cluster/internal/volumename"
 )
 
 // volumeStep is what happens to an entry of the manifest's volumes.

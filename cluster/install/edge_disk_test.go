@@ -20,7 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	busyboxprogram "github.com/ciaocloud/ciao/internal/busybox"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // paddedImages is a registry on the loopback interface. Each image has busybox and a file of zeros.

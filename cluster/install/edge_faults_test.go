@@ -17,14 +17,14 @@ import (
 	engine "github.com/docker/docker/client"
 
 	"github.com/ciaocloud/ciao/cluster"
-	dockerdriver "github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/network"
+	dockerdriver "github.com/ciaocloud/ciao/cluster/node/driver/container"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/wait"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // faultyEdge has a member that only asks, and two that host.

@@ -12,11 +12,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/data/sandbox"
-	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/ingress/host"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
-	"github.com/ciaocloud/ciao/cluster/storage/trash"
+	"github.com/ciaocloud/ciao/cluster/node/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/node/data/worker"
+	"github.com/ciaocloud/ciao/cluster/node/storage/trash"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/bat/programs"
 	"github.com/ciaocloud/ciao/bat/programs/programstest"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/controller/acme/acmetest"
-	"github.com/ciaocloud/ciao/cluster/data/restic/restictest"
+	"github.com/ciaocloud/ciao/cluster/controller/net/acme/acmetest"
+	"github.com/ciaocloud/ciao/cluster/node/data/restic/restictest"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // publicNetwork connects the reader's computer, which is the test machine, to the servers. It takes

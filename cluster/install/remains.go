@@ -12,15 +12,15 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/data/sandbox"
-	"github.com/ciaocloud/ciao/cluster/driver/container"
-	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
-	"github.com/ciaocloud/ciao/cluster/driver/process"
-	"github.com/ciaocloud/ciao/cluster/driver/vm"
-	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
-	"github.com/ciaocloud/ciao/cluster/storage/ceph"
+	"github.com/ciaocloud/ciao/cluster/node/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container/netplugin"
+	"github.com/ciaocloud/ciao/cluster/node/driver/process"
+	"github.com/ciaocloud/ciao/cluster/node/driver/vm"
+	"github.com/ciaocloud/ciao/cluster/node/launcher"
+	"github.com/ciaocloud/ciao/cluster/node/storage/ceph"
 )
 
 // Remains are what a launcher has made on a machine. They are found by their marks, also after a

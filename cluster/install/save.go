@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/launcher/mesh"
+	"github.com/ciaocloud/ciao/cluster/node/launcher/mesh"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 	"github.com/ciaocloud/ciao/ssntp/certs"

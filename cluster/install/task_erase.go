@@ -14,9 +14,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/config/directory"
-	shared "github.com/ciaocloud/ciao/cluster/controller/members/settings"
-	"github.com/ciaocloud/ciao/cluster/data/sandbox"
-	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
+	shared "github.com/ciaocloud/ciao/cluster/controller/ha/members/settings"
+	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
+	"github.com/ciaocloud/ciao/cluster/node/data/sandbox"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )

@@ -24,7 +24,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/config/directory"
-	shared "github.com/ciaocloud/ciao/cluster/controller/members/settings"
+	shared "github.com/ciaocloud/ciao/cluster/controller/ha/members/settings"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 	"github.com/ciaocloud/ciao/ssntp/certs"

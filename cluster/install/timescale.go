@@ -3,7 +3,7 @@ package install
 import (
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/driver/vm"
+	"github.com/ciaocloud/ciao/cluster/node/driver/vm"
 )
 
 // TimeScale is the factor for deadlines that suits this machine. An emulated processor is about ten

@@ -16,10 +16,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/edge/host"
-	"github.com/ciaocloud/ciao/cluster/launcher"
-	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/node/data/worker"
+	"github.com/ciaocloud/ciao/cluster/node/launcher"
+	"github.com/ciaocloud/ciao/cluster/node/storage/local"
 )
 
 // SaveBackup stores what write writes as a new, verified backup file.

@@ -22,7 +22,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
-	shared "github.com/ciaocloud/ciao/cluster/controller/members/settings"
+	shared "github.com/ciaocloud/ciao/cluster/controller/ha/members/settings"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/internal/statefile"

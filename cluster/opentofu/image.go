@@ -10,7 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/imageupload"
+	"github.com/ciaocloud/ciao/cluster/internal/imageupload"
 )
 
 type image struct {

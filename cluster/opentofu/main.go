@@ -3,7 +3,7 @@
 //
 // Each resource is a Go struct, its model, and a [kind] with the API calls. The schema, the plan
 // and the state are derived from the model; see [attribute] for its tags. The controller validates
-// configurations, in plans that it discards. The tests are in singlevm/tofutest.
+// configurations, in plans that it discards. The tests are in singlevm/e2e/tofutest.
 package main
 
 import (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/data/restic/address"
+	"github.com/ciaocloud/ciao/cluster/internal/repoaddress"
 )
 
 type repository struct {
@@ -47,7 +47,7 @@ var repositories = kind[repository]{
 		return repository{Owned: owned(r.ID, r.Tenant), Name: r.Name, Address: r.Address, Schedule: r.Schedule, TimeZone: r.TimeZone, Keep: r.Keep, ReadOnly: r.ReadOnly}, err
 	},
 	normalize: func(r *repository) {
-		if where, err := address.Parse(r.Address, true); err == nil {
+		if where, err := repoaddress.Parse(r.Address, true); err == nil {
 			r.Address = where.String()
 		}
 	},
@@ -62,7 +62,7 @@ var repositories = kind[repository]{
 		if old != nil && old.ReadOnly && want.Schedule != "" && !want.TakeOver {
 			return errAttached
 		}
-		where, err := address.Parse(want.Address, true)
+		where, err := repoaddress.Parse(want.Address, true)
 		if err == nil && old == nil && want.Schedule != "" && !want.TakeOver { // it may replace one
 			all, _ := x.Repositories(x.ctx)
 			if slices.ContainsFunc(all, func(r api.Repository) bool { return r.Address == where.String() }) {

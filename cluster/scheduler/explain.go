@@ -3,7 +3,7 @@ package scheduler
 import (
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

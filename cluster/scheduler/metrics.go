@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"github.com/ciaocloud/ciao/cluster/metrics"
+	"github.com/ciaocloud/ciao/cluster/internal/metrics"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

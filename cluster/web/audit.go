@@ -3,7 +3,7 @@ package web
 import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 func (s *Site) auditRoutes() { s.everywhere("/audit", listAudit) }

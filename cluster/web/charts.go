@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/web/chart"
+	"github.com/ciaocloud/ciao/cluster/web/internal/chart"
 )
 
 // usageCharts is the data of the template "charts".

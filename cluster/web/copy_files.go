@@ -15,9 +15,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/localcopy"
-	"github.com/ciaocloud/ciao/cluster/filecopy"
-	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/internal/filecopy"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 )
 
 // filesPage is larger than other pages, because each page of a backup runs restic.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/web/specform"
+	"github.com/ciaocloud/ciao/cluster/web/internal/specform"
 )
 
 // The forms for a container and for a VM create a workload and run it in one step. This file has

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 var deletionPages = pagesOf(nouns.Deletions, nounPages{

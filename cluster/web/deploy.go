@@ -17,8 +17,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
-	"github.com/ciaocloud/ciao/cluster/web/draft"
-	"github.com/ciaocloud/ciao/cluster/web/operation"
+	"github.com/ciaocloud/ciao/cluster/web/internal/draft"
+	"github.com/ciaocloud/ciao/cluster/web/internal/operation"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
-	"github.com/ciaocloud/ciao/cluster/web/draft"
+	"github.com/ciaocloud/ciao/cluster/web/internal/draft"
 )
 
 // deployData is the data of deploy.html.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 func (s *Site) eventRoutes() { s.everywhere("/events", listEvents) }

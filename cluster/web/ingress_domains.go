@@ -2,7 +2,7 @@ package web
 
 import (
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 var domainPages = pagesOf(nouns.Domains, nounPages{

@@ -9,8 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/cluster/internal/cron"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 
@@ -118,5 +118,5 @@ func createJob(r *request) (outcome, error) {
 		return outcome{}, err
 	}
 	job, err := r.Client.CreateJob(r.Context(), r.text("name"), api.PutJob{Workload: r.text("workload"), JobSpec: spec})
-	return jobPages.done(r, job, "was created", schedule.Warnings("the job", job.ID, job.Schedule)...), err
+	return jobPages.done(r, job, "was created", cron.Warnings("the job", job.ID, job.Schedule)...), err
 }

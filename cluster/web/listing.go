@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 // pageSize is the number of rows on one page of a list.

@@ -3,7 +3,7 @@ package web
 import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 // itemHooks are what a noun's pages ask about an item. Each may be nil.

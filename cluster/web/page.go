@@ -12,7 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
-	"github.com/ciaocloud/ciao/cluster/web/draft"
-	"github.com/ciaocloud/ciao/cluster/web/operation"
+	"github.com/ciaocloud/ciao/cluster/web/internal/draft"
+	"github.com/ciaocloud/ciao/cluster/web/internal/operation"
 )
 
 // rollbackData is the data of project-rollback.html.

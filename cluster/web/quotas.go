@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 func (s *Site) quotaRoutes() {

@@ -7,8 +7,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/cluster/internal/cron"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
 var repositoryPages = pagesOf(nouns.Repositories, nounPages{
@@ -177,7 +177,7 @@ func createRepository(r *request) (outcome, error) {
 }
 
 func scheduleWarnings(r api.Repository) []string {
-	return schedule.Warnings("the repository", r.ID, r.Schedule)
+	return cron.Warnings("the repository", r.ID, r.Schedule)
 }
 
 func updateRepository(r *request) (outcome, error) {

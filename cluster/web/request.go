@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/internal/access"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 )
 
 // request is a request of an authenticated browser. Templates see its exported names.

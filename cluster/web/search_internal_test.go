@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/internal/access"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -23,7 +23,7 @@ func TestSearchHasEveryNoun(t *testing.T) {
 	searched := mapped(site.searchKinds, func(k searchKind) string { return k.plural })
 	exempt := []string{"certificates", "cncis", "sources", "tokens"} // these have no page of their own
 	want := slices.Sorted(slices.Values(slices.Concat(searched, exempt)))
-	files, err := filepath.Glob("../nouns/*.go")
+	files, err := filepath.Glob("../internal/nouns/*.go")
 	require.NoError(t, err)
 	var declared []string
 	declaration := regexp.MustCompile(`(?s)= Noun\[.*?Plural: +"([^"]+)"`)

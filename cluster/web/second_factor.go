@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/web/live"
-	"github.com/ciaocloud/ciao/cluster/web/qrcode"
+	"github.com/ciaocloud/ciao/cluster/internal/access"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/qrcode"
 )
 
 const factorPath = "/account/second-factor"

@@ -7,8 +7,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/web/diff"
-	"github.com/ciaocloud/ciao/cluster/web/specform"
+	"github.com/ciaocloud/ciao/cluster/web/internal/diff"
+	"github.com/ciaocloud/ciao/cluster/web/internal/specform"
 )
 
 // serviceEdit is the data of service-edit.html. One form edits, reviews and applies, so what is

@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/deploy"
-	"github.com/ciaocloud/ciao/cluster/web/diff"
+	"github.com/ciaocloud/ciao/cluster/web/internal/diff"
 )
 
 var revisionAssets = []string{"diff.css", "service.css"}

@@ -20,9 +20,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/web/draft"
-	"github.com/ciaocloud/ciao/cluster/web/live"
-	"github.com/ciaocloud/ciao/cluster/web/screen"
+	"github.com/ciaocloud/ciao/cluster/web/internal/draft"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/screen"
 	"github.com/ciaocloud/ciao/internal/crosssite"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/cluster/web/webtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -51,7 +51,7 @@ type tenantAt struct {
 }
 
 func newTenant(t *testing.T, c *webtest.Cluster, name string) tenantAt {
-	tenant, err := c.Controller.CreateTenant(t.Context(), controller.TenantRequest{Name: name})
+	tenant, err := c.Controller.CreateTenant(t.Context(), usecase.TenantRequest{Name: name})
 	require.NoError(t, err)
 	return tenantAt{c.AsOwner(tenant.ID), t, tenant.ID}
 }

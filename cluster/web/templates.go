@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 	"github.com/ciaocloud/ciao/templates"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/web/live"
-	"github.com/ciaocloud/ciao/cluster/web/screen"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/screen"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 

@@ -17,9 +17,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/web/screen"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/web/internal/screen"
 	"github.com/ciaocloud/ciao/cluster/web/webtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )

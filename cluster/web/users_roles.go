@@ -2,7 +2,7 @@ package web
 
 import (
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/access"
+	"github.com/ciaocloud/ciao/cluster/internal/access"
 )
 
 // right is a row of the template "rights".

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
 )
 
 // TestStore opens a backup of each release, and compares the answers of the API with those of that
@@ -20,16 +20,16 @@ func TestStore(t *testing.T) {
 		compareAnswers(t, "testdata/store.backup", "testdata/store.json", apiservertest.Blue)
 	})
 	t.Run("0.2", func(t *testing.T) {
-		compareAnswers(t, "../../cluster/controller/testdata/store-2.backup", "testdata/store-2.json", "d56274e1-8a1d-4020-b8f2-b0878239933e")
+		compareAnswers(t, "../../cluster/controller/usecase/testdata/store-2.backup", "testdata/store-2.json", "d56274e1-8a1d-4020-b8f2-b0878239933e")
 	})
 	t.Run("0.3", func(t *testing.T) {
-		compareAnswers(t, "../../cluster/controller/testdata/store-8.backup", "testdata/store-8.json", "a575ff5f-56d1-4495-bf09-3274a143db8d")
+		compareAnswers(t, "../../cluster/controller/usecase/testdata/store-8.backup", "testdata/store-8.json", "a575ff5f-56d1-4495-bf09-3274a143db8d")
 	})
 	t.Run("0.4", func(t *testing.T) {
 		compareAnswers(t, "testdata/store-14.backup", "testdata/store-14.json", "69af6347-84f7-44bc-9fb0-1e4ae4ac50aa")
 	})
 	t.Run("0.5", func(t *testing.T) {
-		compareAnswers(t, "../../cluster/controller/testdata/store-24.backup", "testdata/store-24.json", "9cc26056-6b90-47be-9b13-20374503432c")
+		compareAnswers(t, "../../cluster/controller/usecase/testdata/store-24.backup", "testdata/store-24.json", "9cc26056-6b90-47be-9b13-20374503432c")
 	})
 }
 

@@ -44,7 +44,7 @@ func chooseEngine() (engineChoice, error) {
 	}
 	programs := filepath.Join(filepath.Dir(self), "newest", "docker-"+choice.version, "bin")
 	if _, err := os.Stat(programs); err != nil {
-		return choice, fmt.Errorf("%w: run `singlevm/systemtest/newest bin/newest`", err)
+		return choice, fmt.Errorf("%w: run `singlevm/e2e/systemtest/newest bin/newest`", err)
 	}
 	return choice, os.Setenv("PATH", programs+":"+os.Getenv("PATH"))
 }

@@ -22,7 +22,7 @@ func chooseRestic() error {
 	layer := filepath.Join(filepath.Dir(self), "newest", "restic-"+version, "usr")
 	chosen, err := os.Stat(layer + "/local/bin/restic")
 	if err != nil {
-		return fmt.Errorf("%w: run `singlevm/systemtest/newest bin/newest restic-%s`", err, version)
+		return fmt.Errorf("%w: run `singlevm/e2e/systemtest/newest bin/newest restic-%s`", err, version)
 	}
 	if present, err := os.Stat("/usr/local/bin/restic"); err == nil && present.Size() == chosen.Size() && present.ModTime().Equal(chosen.ModTime()) {
 		return nil // an outer test machine has done it, and the kernel stacks only two overlays

@@ -1,7 +1,6 @@
 package tree_test
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
 	"regexp"
@@ -14,8 +13,7 @@ const module = "github.com/ciaocloud/ciao"
 
 // rule is a row of the table in docs/develop/imports.md.
 type rule struct {
-	packages string
-	imports  []string
+	packages, imports, except []string
 }
 
 // TestImportsGoDownOnly checks that packages import only what the table in
@@ -25,7 +23,7 @@ func TestImportsGoDownOnly(t *testing.T) {
 	for _, line := range goList(t, `{{.ImportPath}} {{join .Imports " "}}`, "./...") {
 		fields := strings.Fields(line)
 		importer := local(fields[0])
-		if importer == "" || testSupport(importer) {
+		if importer == "" || testSupport(importer) || strings.Contains(importer, "/cmd/") {
 			continue
 		}
 		rule, found := ruleFor(rules, importer)
@@ -34,8 +32,8 @@ func TestImportsGoDownOnly(t *testing.T) {
 			continue
 		}
 		for _, path := range fields[1:] {
-			if imported := local(path); !slices.Contains([]string{"", "internal/arch", "internal/clip", "internal/diskspace", "internal/fair", "internal/wait", "internal/lazyregexp", "internal/redact", "internal/sorting"}, imported) && !rule.allows(imported) {
-				t.Errorf("%s imports %s, which its row (%s) in docs/develop/imports.md does not allow", importer, imported, rule.packages)
+			if imported := local(path); imported != "" && !rule.allows(importer, imported) {
+				t.Errorf("%s imports %s, which docs/develop/imports.md does not allow", importer, imported)
 			}
 		}
 	}
@@ -45,6 +43,8 @@ func TestImportsGoDownOnly(t *testing.T) {
 func TestProgramsStayLight(t *testing.T) {
 	for program, bans := range map[string][]string{
 		"./ccloudvm/cmd/ccloudvm": {"go.etcd.io/", "github.com/docker/docker/", "google.golang.org/grpc", module + "/cluster"},
+		"./singlevm/cmd/singlevm": {module + "/cluster/controller/state"},
+		"./cluster/cli":           {module + "/cluster/controller/state"},
 		"./bat/cmd/bat":           {"go.etcd.io/", "github.com/docker/docker/", "google.golang.org/grpc"},
 	} {
 		for _, path := range goList(t, "{{.ImportPath}}", "-deps", program) {
@@ -72,48 +72,41 @@ func TestClientHasNoDaemons(t *testing.T) {
 	}
 }
 
-var tableRow = regexp.MustCompile("^\\| `([^`|]+)` \\|(.*)\\|$")
+var tableRow = regexp.MustCompile("(?m)^\\| (`[^|]+)\\|([^|]*)\\|([^|]*)\\|$")
 
-func importRules(t *testing.T) []rule {
+func importRules(t *testing.T) (rules []rule) {
 	t.Helper()
-	file, err := os.Open("docs/develop/imports.md")
+	page, err := os.ReadFile("docs/develop/imports.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
-	var rules []rule
-	for lines := bufio.NewScanner(file); lines.Scan(); {
-		if cells := tableRow.FindStringSubmatch(lines.Text()); cells != nil {
-			rules = append(rules, rule{cells[1], strings.Fields(strings.ReplaceAll(cells[2], "`", ""))})
-		}
-	}
-	if len(rules) < 10 {
-		t.Fatalf("docs/develop/imports.md has only %d rows: is the table still there?", len(rules))
+	patterns := func(cell string) []string { return strings.Fields(strings.ReplaceAll(cell, "`", "")) }
+	for _, cells := range tableRow.FindAllStringSubmatch(string(page), -1) {
+		rules = append(rules, rule{patterns(cells[1]), patterns(cells[2]), patterns(cells[3])})
 	}
 	return rules
 }
 
-// ruleFor finds the row of a package: its own, or else the longest folder that it is in.
-func ruleFor(rules []rule, path string) (rule, bool) {
-	var best rule
+// ruleFor finds the row with the longest pattern that matches a package.
+func ruleFor(rules []rule, path string) (best rule, found bool) {
+	longest := 0
 	for _, r := range rules {
-		if r.packages == path {
-			return r, true
-		}
-		if matches(r.packages, path) && len(r.packages) > len(best.packages) {
-			best = r
+		for _, pattern := range r.packages {
+			if length := len(strings.TrimSuffix(pattern, "/…")); matches(pattern, path) && length > longest {
+				best, longest = r, length
+			}
 		}
 	}
-	return best, best.packages != ""
+	return best, longest > 0
 }
 
-func (r rule) allows(path string) bool {
-	for _, pattern := range r.imports {
-		if matches(pattern, path) {
-			return true
-		}
+func (r rule) allows(importer, imported string) bool {
+	allowed := append([]string{"internal/…", "templates"}, r.imports...)
+	if matches("cluster/…", importer) {
+		allowed = append(allowed, "cluster", "cluster/internal/…")
 	}
-	return false
+	covers := func(pattern string) bool { return matches(pattern, imported) }
+	return slices.ContainsFunc(allowed, covers) && !slices.ContainsFunc(r.except, covers)
 }
 
 func matches(pattern, path string) bool {

@@ -20,7 +20,7 @@ func TestOnlyTheLocalMachineIsTouched(t *testing.T) {
 	banned := regexp.MustCompile(`^(os|user|ioutil|filekind|statefile)\.|^syscall\.[^E]|^exec\.(Command|LookPath)|^filepath\.(Abs|EvalSymlinks|Glob|Walk)|` +
 		`^paths\.ExpandUser|^dotenv\.(Get|Load|Read)|^cli\.[^D]`) // the last three are compose-go's
 	checked, positions := 0, token.NewFileSet()
-	for _, root := range []string{"cluster/compose", "cluster/config", "cluster/deploy"} {
+	for _, root := range []string{"cluster/config", "cluster/deploy"} {
 		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || slices.Contains(exempt, filepath.ToSlash(path)) {
 				return err

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/driver/container/localimage"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container/localimage"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/singlevm"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // BenchmarkSlowLogReader runs `ciao logs --all --follow` with an output that nobody reads. It

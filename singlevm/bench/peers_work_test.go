@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/container/localimage"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container/localimage"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/singlevm/e2e/machinetest"
 )
 
 // What BenchmarkPeers does in its test machines. It removes nothing, because the machine ends with

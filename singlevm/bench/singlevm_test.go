@@ -25,7 +25,7 @@ func BenchmarkSinglevm(b *testing.B) {
 // BenchmarkChange times what a developer waits for after one line has changed: `make build` and
 // then the three. Most of the controller depends on state, and little depends on the use cases.
 func BenchmarkChange(b *testing.B) {
-	b.Run("usecase", func(b *testing.B) { benchmarkChange(b, "cluster/controller/controller.go") })
+	b.Run("usecase", func(b *testing.B) { benchmarkChange(b, "cluster/controller/usecase/controller.go") })
 	b.Run("state", func(b *testing.B) { benchmarkChange(b, "cluster/controller/state/schema.go") })
 }
 

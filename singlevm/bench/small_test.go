@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/node/driver/cgroup"
 )
 
 // BenchmarkSmallMachine runs all daemons of `ciao init` in one cgroup, whose limit includes their

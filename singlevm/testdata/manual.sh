@@ -3,7 +3,7 @@
 unset BASH_ENV XDG_CONFIG_HOME
 set -eu -o pipefail
 
-. "${BASH_SOURCE[0]%/*}/../machinetest/testdata/prints.sh"
+. "${BASH_SOURCE[0]%/*}/../e2e/machinetest/testdata/prints.sh"
 
 # Everything that the page before left in the cluster goes.
 (

@@ -1,5 +1,5 @@
 // @ts-check
-// Keeps the page current (cluster/web/live). Everything but terminals also works without it.
+// Keeps the page current (cluster/web/internal/live). Everything but terminals also works without it.
 
 const main = /** @type {HTMLElement} */ (document.querySelector("main"));
 const offline = document.getElementById("offline");

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/filecopy"
+	"github.com/ciaocloud/ciao/cluster/internal/filecopy"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 

@@ -10,23 +10,23 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/backup"
-	"github.com/ciaocloud/ciao/cluster/controller/deletion"
-	"github.com/ciaocloud/ciao/cluster/controller/failover"
-	"github.com/ciaocloud/ciao/cluster/controller/job"
+	"github.com/ciaocloud/ciao/cluster/controller/apps/job"
+	"github.com/ciaocloud/ciao/cluster/controller/apps/resize"
+	"github.com/ciaocloud/ciao/cluster/controller/apps/service"
+	"github.com/ciaocloud/ciao/cluster/controller/auth/user"
+	"github.com/ciaocloud/ciao/cluster/controller/data/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/data/deletion"
+	"github.com/ciaocloud/ciao/cluster/controller/data/restore"
+	"github.com/ciaocloud/ciao/cluster/controller/data/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
-	"github.com/ciaocloud/ciao/cluster/controller/move"
-	"github.com/ciaocloud/ciao/cluster/controller/move/collect"
-	"github.com/ciaocloud/ciao/cluster/controller/move/evacuation"
-	"github.com/ciaocloud/ciao/cluster/controller/replacement"
-	"github.com/ciaocloud/ciao/cluster/controller/resize"
-	"github.com/ciaocloud/ciao/cluster/controller/restore"
-	"github.com/ciaocloud/ciao/cluster/controller/route"
-	"github.com/ciaocloud/ciao/cluster/controller/route/lead"
-	"github.com/ciaocloud/ciao/cluster/controller/service"
-	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
-	"github.com/ciaocloud/ciao/cluster/controller/storeguard"
-	"github.com/ciaocloud/ciao/cluster/controller/user"
+	"github.com/ciaocloud/ciao/cluster/controller/net/proxysync"
+	"github.com/ciaocloud/ciao/cluster/controller/net/route"
+	"github.com/ciaocloud/ciao/cluster/controller/nodes/drain"
+	"github.com/ciaocloud/ciao/cluster/controller/nodes/evacuation"
+	"github.com/ciaocloud/ciao/cluster/controller/nodes/failover"
+	"github.com/ciaocloud/ciao/cluster/controller/nodes/move"
+	"github.com/ciaocloud/ciao/cluster/controller/nodes/move/collect"
+	"github.com/ciaocloud/ciao/cluster/controller/store/storeguard"
 )
 
 // loops are the control loops that need nothing but a loop.Env.
@@ -34,12 +34,12 @@ var loops = []loop.Func{
 	backup.Run,
 	collect.Run,
 	job.Run,
-	lead.Run,
+	proxysync.Run,
 	failover.Run,
 	deletion.Run,
 	move.Run,
 	evacuation.Run,
-	replacement.Run,
+	drain.Run,
 	restore.Run,
 	resize.Run,
 	service.Run,

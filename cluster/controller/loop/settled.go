@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // OnceSettled runs a loop. In a cluster that was restored on new machines, it first waits for `ciao

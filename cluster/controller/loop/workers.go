@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Workers runs a loop's long work, such as tasks on nodes, in at most one goroutine per key.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // agent is what the reconciler knows of one CNCI and its agent. A subnet has several during a

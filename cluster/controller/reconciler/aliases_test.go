@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 func host(n byte) netip.Addr { return netip.AddrFrom4([4]byte{172, 16, 0, n}) }

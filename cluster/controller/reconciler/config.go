@@ -9,7 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -40,7 +40,7 @@ type Config struct {
 	Authority *certs.Authority
 	// Overcommit is the cluster's; zero is cluster.DefaultOvercommit.
 	Overcommit cluster.Overcommit
-	// SharedPorts says that published ports are ports of the machines; see controller.Config.
+	// SharedPorts says that published ports are ports of the machines; see usecase.Config.
 	SharedPorts bool
 	// KeepDeleted is how long deleted data is kept; zero erases it at once.
 	KeepDeleted time.Duration

@@ -10,10 +10,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	copies "github.com/ciaocloud/ciao/cluster/controller/data/subject"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	copies "github.com/ciaocloud/ciao/cluster/controller/subject"
-	"github.com/ciaocloud/ciao/cluster/payload"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // retention is how long deleted data is kept; zero keeps none. Its methods tell nodes which data to

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	commands "github.com/ciaocloud/ciao/cluster/controller/command"
+	commands "github.com/ciaocloud/ciao/cluster/controller/reconciler/command"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/payload"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

@@ -2,9 +2,9 @@ package reconciler
 
 import (
 	"github.com/ciaocloud/ciao/cluster"
+	copies "github.com/ciaocloud/ciao/cluster/controller/data/subject"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	copies "github.com/ciaocloud/ciao/cluster/controller/subject"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // outOfService reports whether a node is deleted, or evacuated and disconnected. The deletion of a

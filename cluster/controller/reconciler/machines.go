@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // maxAddresses of one machine keep a CNCI's configuration within a frame.

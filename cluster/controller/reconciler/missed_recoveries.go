@@ -4,10 +4,10 @@ import (
 	"errors"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/move/follow"
+	"github.com/ciaocloud/ciao/cluster/controller/nodes/move/follow"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/payload"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // A restored store may have missed that a lost node's volume was restored on another node. Unlike a

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // TestBeliefOfNodes: a node's word on what a restored store has elsewhere counts when the node that

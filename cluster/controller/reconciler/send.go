@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 

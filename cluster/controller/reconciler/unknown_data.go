@@ -3,7 +3,7 @@ package reconciler
 import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // A node normally deletes instances, volumes and snapshots that the store does not know. But if a

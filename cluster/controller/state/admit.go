@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/quota"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/state/quota"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Site holds the cluster's settings that admission depends on.

@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 var stranded = flag("stranded", func(i cluster.Instance) bool {

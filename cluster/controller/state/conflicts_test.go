@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 func TestEveryConflictIsDecided(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // BeginAsVolume makes a volume a copy of another one. If that has no data yet, the copy begins in

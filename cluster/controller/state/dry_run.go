@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // A DryRun admits many requests of one tenant in a transaction that will not be committed. [Admit]

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/quota"
+	"github.com/ciaocloud/ciao/cluster/controller/state/quota"
 )
 
 // Reserve charges the quota that a service's loop will take, so that later requests find it used.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Grants are created by operators. Workloads refer to them by name. A transaction that adds a use

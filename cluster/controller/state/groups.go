@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Groups are instances of one tenant that must share a node (requirements.together) or must not

@@ -2,7 +2,7 @@ package state
 
 import (
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Logins are named after their registry, and hold their credentials encrypted.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // keepWaiting is the migration for stores in which any volume made on_lost default to wait. It

@@ -10,8 +10,8 @@ import (
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/ipam"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/network/ipam"
 )
 
 // Where CNCIs have no addresses of their own, the published ports of all subnets are ports of the

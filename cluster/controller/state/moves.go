@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 var unfinishedMoves = flag("unfinished", func(m cluster.Move) bool { return !m.Phase.Ended() })

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // ShortHost is the first label of a host name in lower case, by which the index finds nodes.

@@ -2,8 +2,8 @@ package state
 
 import (
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/quota"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/state/quota"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Instances are created by Admit. A CNCI has a tenant too, but belongs to the cluster.

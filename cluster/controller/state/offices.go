@@ -1,6 +1,6 @@
 package state
 
-import "github.com/ciaocloud/ciao/cluster/store"
+import "github.com/ciaocloud/ciao/cluster/controller/store"
 
 // Keys of the table Offices.
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // AnyOwned is an [Owned] without its row type. Its rows are those of [store.Untyped], and [Noun]

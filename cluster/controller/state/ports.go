@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/ipam"
-	"github.com/ciaocloud/ciao/cluster/payload"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
+	"github.com/ciaocloud/ciao/cluster/network/ipam"
 )
 
 // firstLoginPort is the login port of host number 0 of a subnet.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/ipam"
+	"github.com/ciaocloud/ciao/cluster/network/ipam"
 )
 
 func TestLoginPorts(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // RecipeUsers yields the services and jobs that may yet create instances from a matching recipe,

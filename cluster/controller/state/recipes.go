@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // RecipeOf returns a workload as it is now, for a service or job of the tenant. If edited is not

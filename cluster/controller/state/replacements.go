@@ -4,11 +4,11 @@ import (
 	"iter"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // StartsFirst reports whether an instance leaves an evacuated node by being replaced. The
-// reconciler leaves such an instance to package replacement while it is active.
+// reconciler leaves such an instance to package drain while it is active.
 func StartsFirst(i cluster.Instance) bool {
 	return i.Spec.Drain == cluster.StartFirst && i.Service == "" && i.Desired == cluster.WantActive && i.Replaces == "" && !i.Retired
 }

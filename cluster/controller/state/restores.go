@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // RestoreOf returns the unfinished restore of an instance's own data or of one of its volumes. Like

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Secrets hold their values encrypted.

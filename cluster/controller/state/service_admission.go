@@ -7,10 +7,10 @@ import (
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
-	"github.com/ciaocloud/ciao/cluster/quota"
+	"github.com/ciaocloud/ciao/cluster/controller/state/quota"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // MemberName is the name of a service's instance.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/volumename"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/cluster/internal/volumename"
 	"github.com/ciaocloud/ciao/internal/sorting"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Sources are named after their project, and hold its files encrypted.

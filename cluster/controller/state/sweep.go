@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // Sweep changes rows of whole tables, each in its own transaction, until a deadline or the first

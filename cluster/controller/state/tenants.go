@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // removalsPerTransaction leaves room for the claim of each name.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/quota"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/state/quota"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // GiveBack subtracts released resources from a tenant's usage.

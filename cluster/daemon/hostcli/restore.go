@@ -11,10 +11,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/data/backup"
 	"github.com/ciaocloud/ciao/cluster/daemon"
-	"github.com/ciaocloud/ciao/cluster/data/restic/address"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/cluster/internal/repoaddress"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -51,7 +51,7 @@ func (f *restoreFlags) archive(run *cli.Context) (install.Archive, error) {
 	case run.Bool("memory-store"):
 		return nil, terminal.Usage("a store in memory cannot be restored; omit --memory-store")
 	}
-	where, err := address.Parse(f.address, true)
+	where, err := repoaddress.Parse(f.address, true)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,7 @@ package hostcli
 
 import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
 // StoreSchema returns the schema of a controller's store. Package cli gets it from here, so that a

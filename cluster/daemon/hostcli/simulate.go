@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/simulation"
+	"github.com/ciaocloud/ciao/cluster/daemon/simulation"
 	"github.com/ciaocloud/ciao/internal/idleheap"
 	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"

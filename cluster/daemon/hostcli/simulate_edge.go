@@ -11,7 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster/simulation"
+	"github.com/ciaocloud/ciao/cluster/daemon/simulation"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/simulation"
+	"github.com/ciaocloud/ciao/cluster/daemon/simulation"
 )
 
 func TestSimulationWithFailuresFails(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/client/logmerge"
-	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose"
+	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 )
 
 // Abort makes up wait for the first exit of a container, and then stop the services. The zero value

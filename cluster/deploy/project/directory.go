@@ -10,8 +10,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config/machine"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 )
 
 // A project records the directory that first started it, in its services' labels and in its

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/compose"
-	"github.com/ciaocloud/ciao/cluster/compose/supply"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
 
 // Each node has its own copy of a tag, and pull cannot know where instances will run. So one node

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/deploy"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
 
 // applyPullPolicy applies --pull, and the marks that pull has left, to the services whose images

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
 
 // settle completes the translation with the tenant's volumes, and reports its notes.

@@ -13,12 +13,12 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/deploy"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
-	"github.com/ciaocloud/ciao/cluster/driver/simulate"
+	"github.com/ciaocloud/ciao/cluster/node/driver/simulate"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 

@@ -3,7 +3,7 @@ package disk
 import (
 	"golang.org/x/sys/unix"
 
-	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/cluster/node/storage/usage"
 	"github.com/ciaocloud/ciao/internal/diskspace"
 )
 

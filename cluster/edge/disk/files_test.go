@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
-	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/cluster/node/storage/usage"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 

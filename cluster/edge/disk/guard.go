@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
-	"github.com/ciaocloud/ciao/cluster/storage"
-	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/cluster/node/driver"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container"
+	"github.com/ciaocloud/ciao/cluster/node/storage"
+	"github.com/ciaocloud/ciao/cluster/node/storage/usage"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/wait"
 )

@@ -18,9 +18,9 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
-	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/cluster/node/driver/container"
+	"github.com/ciaocloud/ciao/cluster/node/storage/usage"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
-	"github.com/ciaocloud/ciao/cluster/storage/usage"
+	"github.com/ciaocloud/ciao/cluster/node/storage/usage"
 )
 
 // Limits are a member's offer of disk space, in MiB. Zero means the default.

@@ -31,7 +31,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/ingress/host"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 	"github.com/ciaocloud/ciao/cluster/ingress/weblink"
-	"github.com/ciaocloud/ciao/cluster/metrics"
+	"github.com/ciaocloud/ciao/cluster/internal/metrics"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"

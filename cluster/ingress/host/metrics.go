@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster/ingress"
-	"github.com/ciaocloud/ciao/cluster/metrics"
+	"github.com/ciaocloud/ciao/cluster/internal/metrics"
 )
 
 // Metrics reports the counters of the newest proxy, if there is one. A sum over all proxies would

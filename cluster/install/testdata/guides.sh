@@ -3,7 +3,7 @@
 # shellcheck disable=SC1090,SC2034,SC2154 # the pages set and use variables
 set -eu -o pipefail
 : "${WORK:?}" "${NEW_COMPUTER:?}"
-. ../../singlevm/machinetest/testdata/prints.sh
+. ../../singlevm/e2e/machinetest/testdata/prints.sh
 . testdata/servers.sh
 export HOME=$WORK/home
 mkdir "$HOME"

@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // Move asks whether instances that must share a node could run on another one. It applies the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // A Rehearsal answers questions by placing instances in a copy of a cluster. It shares nothing

@@ -4,7 +4,7 @@ import (
 	"hash/maphash"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // memo caches the results of the filters. Requests that differ only in their amounts form a class.

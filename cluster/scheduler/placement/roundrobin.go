@@ -4,7 +4,7 @@ import (
 	"hash/maphash"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
 // RoundRobin gives the instances of a workload to the feasible nodes in turn, whatever else is

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/web/login"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/wait"

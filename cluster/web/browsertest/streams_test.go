@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 

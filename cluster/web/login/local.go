@@ -16,7 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web"
-	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 )
 
 // linkPath is followed by the token of a one-time link.

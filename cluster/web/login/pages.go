@@ -14,8 +14,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web"
-	"github.com/ciaocloud/ciao/cluster/web/draft"
-	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/web/internal/draft"
+	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 )
 
 // callTimeout bounds a call to the controller or to the OIDC provider.

@@ -1,0 +1,29 @@
+package apiserver
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/usecase"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestMissingTenantNamesTheMemoryStore(t *testing.T) {
+	db, err := memstore.Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	defer db.Close()
+	for _, volatile := range []bool{false, true} {
+		c, err := usecase.New(usecase.Config{Store: db, Volatile: volatile})
+		require.NoError(t, err)
+		s := &Server{config: Config{Controller: c}}
+		for _, noun := range []string{"tenant", "instance"} {
+			detail := s.translate(t.Context(), cluster.NotFound(noun, "x")).Detail
+			if strings.Contains(detail, "in memory") != (volatile && noun == "tenant") {
+				t.Errorf("in memory %t: %s", volatile, detail)
+			}
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package launcher
+
+import (
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/internal/payload"
+	"github.com/ciaocloud/ciao/cluster/internal/task"
+	"github.com/ciaocloud/ciao/cluster/node/driver"
+)
+
+// The disk of the volumes also holds the trash, snapshots, restored data and the records of moves.
+// While it is not mounted, everything that depends on one of those waits.
+
+// removable is a storage driver whose disk may be absent; see local.Home.
+type removable interface {
+	Present() error
+	Problem() string
+}
+
+// errNoData means that a local volume has been used, and is no longer on the node.
+var errNoData = fmt.Errorf("%w: its data is missing from the node; if no disk with it can be mounted, restore a backup with `ciao rollback --discard`", cluster.ErrInvalid)
+
+// checkDisk returns an error while the disk of the volumes is absent.
+func (l *Launcher) checkDisk() error {
+	if disk, ok := l.config.Storage.(removable); ok {
+		return disk.Present()
+	}
+	return nil
+}
+
+func (l *Launcher) diskProblem() string {
+	if disk, ok := l.config.Storage.(removable); ok {
+		return bounded(disk.Problem())
+	}
+	return ""
+}
+
+// checkDiskForStart holds up an instance for which restored data may be waiting on the absent disk.
+// That data would later replace whatever the instance had written.
+func (j *job) checkDiskForStart() error {
+	if _, owns := j.driver.(driver.Owner); !owns || j.record.Boot != "" || j.record.ImageVolumes == cluster.NoImageVolumes {
+		return nil
+	}
+	return j.launcher.checkDisk()
+}
+
+// checkDiskForTask refuses the tasks that would take an absent disk for an empty one.
+func (l *Launcher) checkDiskForTask(r task.Request) error {
+	if r.Resize != nil || r.Grow != nil || r.ProbeStorage || r.CheckGrant != nil || r.Probe != nil || r.Maintain != nil || r.Files != nil {
+		return nil
+	}
+	err := l.checkDisk()
+	if err != nil && r.Restore != nil { // its journal may be on the disk
+		return task.Interrupted(err)
+	}
+	return err
+}
+
+// UsesVolumes reports whether an instance in a launcher's directory has run with a local volume,
+// and should still be running. The volumes of other instances may have been deleted since.
+func UsesVolumes(directory string) bool {
+	all := records{InstancesDirectory(directory)}
+	entries, _ := os.ReadDir(all.directory) // a new node has none
+	return slices.ContainsFunc(entries, func(entry os.DirEntry) bool {
+		r, err := all.read(entry.Name())
+		return err == nil && r.Want == cluster.WantActive && r.Boot != "" && r.Settled != cluster.Exited && r.Failure == "" &&
+			slices.ContainsFunc(r.Volumes, func(v payload.Volume) bool { return v.Storage != cluster.StorageCeph })
+	})
+}

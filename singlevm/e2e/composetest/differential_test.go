@@ -1,0 +1,224 @@
+package composetest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// manual has the table of intended differences.
+const manual = "../../../docs/use/compose.md"
+
+// difference is an intended difference from Docker Compose, by the first cell of its row in the
+// manual.
+type difference string
+
+const (
+	exitCodes        difference = "exit codes"
+	failedServices   difference = "a service fails"
+	completedTasks   difference = "a service has completed"
+	dependents       difference = "a dependency is replaced"
+	emptyVolumes     difference = "a new volume at a new path"
+	sharedVolumes    difference = "a volume gets a second user"
+	readOnlyMounts   difference = "read-only mounts"
+	writableFolders  difference = "writable folders"
+	emptyFolders     difference = "a writable folder is absent, or empty like a new one of root"
+	smallFiles       difference = "small files"
+	changedMounts    difference = "a mount is moved or removed"
+	anonymousVolumes difference = "anonymous volumes"
+	movedTags        difference = "a tag moves after `pull`"
+	imageVolumes     difference = "an image has a `VOLUME`"
+	orphans          difference = "a service has left the files"
+	secretFiles      difference = "secrets"
+)
+
+var differences = []difference{
+	exitCodes, failedServices, completedTasks, dependents, emptyVolumes, sharedVolumes,
+	readOnlyMounts, writableFolders, emptyFolders, smallFiles, changedMounts, anonymousVolumes,
+	movedTags, imageVolumes, orphans, secretFiles,
+}
+
+func TestManualListsTheDifferences(t *testing.T) {
+	text, err := os.ReadFile(manual)
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(text), "\n## Differences from Docker Compose\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	_, rows, _ := strings.Cut(section, "|---|\n")
+	var listed []difference
+	for _, row := range regexp.MustCompile(`(?m)^\| (.+?) \|`).FindAllStringSubmatch(rows, -1) {
+		listed = append(listed, difference(row[1]))
+	}
+	if !slices.Equal(listed, differences) {
+		t.Errorf("%s lists %q, and the test allows %q", manual, listed, differences)
+	}
+}
+
+// TestDockerCompose plays a script that meets every intended difference, and then random sequences.
+// CIAO_COMPOSE_SEED is the seed of the first sequence, and CIAO_COMPOSE_SEQUENCES their number.
+func TestDockerCompose(t *testing.T) {
+	require.Slow(t)
+	if require.RanOnOwnMachine(t, unpackCompose) {
+		return
+	}
+	m := newMachine(t)
+	sequences, steps := 12, 40
+	if !require.Running(t, require.TierRelease) {
+		sequences, steps = 1, 15
+	}
+	if os.Getenv("CIAO_COMPOSE_SEED") == "" {
+		t.Run("script", func(t *testing.T) {
+			r := m.newTrial(t, "script", newProject(nil))
+			script(r)
+			for _, d := range differences {
+				if !r.met[d] {
+					t.Errorf("the script has not met the difference %q; if it is gone, remove it from %s", d, manual)
+				}
+			}
+		})
+	}
+	first := setting(t, "CIAO_COMPOSE_SEED", 1)
+	for seed := first; seed < first+setting(t, "CIAO_COMPOSE_SEQUENCES", sequences); seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(uint64(seed), 0))
+			r := m.newTrial(t, fmt.Sprint("seed", seed), newProject(random))
+			r.up()
+			for range steps {
+				randomStep(r, random)
+			}
+		})
+	}
+}
+
+func setting(t *testing.T, name string, standard int) int {
+	value, err := strconv.Atoi(cmp.Or(os.Getenv(name), strconv.Itoa(standard)))
+	require.NoError(t, err)
+	return value
+}
+
+// facts are what one side shows after a step. The keys are "exit", "stdout" and "stderr" for the
+// command; "web-1 runs", "web-1 started" and "web-1 RELEASE" for a container; and "web-1 PATH
+// content", "owner", "mode" and "access" for its files.
+type facts map[string]string
+
+// excuse allows the facts whose keys match a pattern to differ.
+type excuse struct {
+	difference
+	pattern string
+}
+
+// trial is one project on both sides.
+type trial struct {
+	*testing.T
+	*machine
+	project      *project
+	docker, ciao *side
+
+	lasting map[excuse]bool // until they are deleted
+	once    []excuse        // for the next step
+	met     map[difference]bool
+	history []string
+}
+
+func (m *machine) newTrial(t *testing.T, name string, p *project) *trial {
+	r := &trial{T: t, machine: m, project: p, lasting: map[excuse]bool{}, met: map[difference]bool{}}
+	r.docker, r.ciao = m.dockerSide(t, name), m.ciaoSide(t, name)
+	r.lasting[excuse{secretFiles, ` /run/secrets\S* (owner|mode|access)$`}] = true
+	r.lasting[excuse{emptyVolumes, `^app-1 /m/logs owner$`}] = true
+	for _, e := range p.excuses() {
+		r.lasting[e] = true
+	}
+	r.onBoth(func(s *side) {
+		r.project.create(t, s.directory)
+		m.push(t, s, r.project.tag)
+	})
+	t.Cleanup(func() {
+		for _, s := range []*side{r.docker, r.ciao} {
+			s.run("", "down", "-v", "--remove-orphans")
+		}
+	})
+	return r
+}
+
+func (r *trial) onBoth(do func(*side)) {
+	do(r.docker)
+	do(r.ciao)
+}
+
+// edit changes the files of both sides, and compares them.
+func (r *trial) edit(what string, change func(*side)) {
+	r.Helper()
+	r.onBoth(change)
+	r.compare("# "+what, result{}, result{})
+}
+
+// compose runs a command on both sides at the same time, and compares them.
+func (r *trial) compose(args ...string) {
+	r.Helper()
+	docker, ciao := r.both("", args)
+	r.compare(strings.Join(args, " "), docker, ciao)
+}
+
+// task is compose for run and exec. It also compares the task's output.
+func (r *trial) task(input string, args ...string) {
+	r.Helper()
+	docker, ciao := r.both(input, args)
+	docker.task, ciao.task = true, true
+	r.compare(fmt.Sprintf("%q", args), docker, ciao)
+}
+
+func (r *trial) both(input string, args []string) (docker, ciao result) {
+	var running sync.WaitGroup
+	running.Go(func() { docker = r.docker.run(input, args...) })
+	ciao = r.ciao.run(input, args...)
+	running.Wait()
+	return docker, ciao
+}
+
+// compare ends the trial if the sides differ in a way that has no excuse.
+func (r *trial) compare(step string, docker, ciao result) {
+	r.Helper()
+	r.history = append(r.history, fmt.Sprintf("%s  (exit %d)", step, docker.code))
+	theirs, ours := r.observe(r.T, r.docker, docker), r.observe(r.T, r.ciao, ciao)
+	excuses := slices.AppendSeq(r.once, maps.Keys(r.lasting))
+	if r.once = nil; docker.failed() && ciao.failed() {
+		excuses = append(excuses, excuse{exitCodes, "^exit$"})
+	}
+	for dependent, dependency := range map[string]string{"app-1": "db-1", "web-1": "app-1"} {
+		if theirs[dependent+" started"] == "true" && theirs[dependency+" started"] == "true" &&
+			!strings.HasPrefix(step, "restart") && !strings.Contains(step, "--force-recreate") {
+			excuses = append(excuses, excuse{dependents, "^" + dependent + " started$"})
+		}
+	}
+	keys := maps.Clone(theirs)
+	maps.Copy(keys, ours)
+	var wrong []string
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		container, _, _ := strings.Cut(key, " ")
+		if runs := container + " runs"; theirs[key] == ours[key] || key != runs && theirs[runs] != ours[runs] {
+			continue
+		}
+		excused := false
+		for _, e := range excuses {
+			if regexp.MustCompile(e.pattern).MatchString(key) {
+				excused, r.met[e.difference] = true, true
+			}
+		}
+		if !excused {
+			wrong = append(wrong, fmt.Sprintf("%s: %.80q with Docker Compose, %.80q with ciao", key, theirs[key], ours[key]))
+		}
+	}
+	if len(wrong) > 0 {
+		r.Fatalf("the sides differ:\n  %s\nafter:\n  %s\nDocker Compose printed:\n%s\nciao printed:\n%s",
+			strings.Join(wrong, "\n  "), strings.Join(r.history, "\n  "), docker.errors, ciao.errors)
+	}
+}
