@@ -90,7 +90,7 @@ $(NEWEST): export CIAO_TEST_ENGINE = $(subst -,/,$*)
 $(NEWEST): test-engine-%: newest-engines
 	@echo "Docker $$CIAO_TEST_ENGINE"
 	@$(SELECT) TIER=release KIND=package PKG=./cluster/node/driver/container RUN='$(DRIVER_TESTS)'
-	@$(SELECT) TIER=slow PKG=./singlevm RUN='^TestMachine(SetupVerifyCleanup|GrantedGPU|$(COMPOSE_TEST))$$'
+	@$(SELECT) TIER=slow PKG=./singlevm/e2e RUN='^TestMachine(SetupVerifyCleanup|GrantedGPU|$(COMPOSE_TEST))$$'
 
 test-qemu:
 	@singlevm/e2e/systemtest/newest bin/newest qemu

@@ -19,7 +19,7 @@ func (s *Setup) accelerator(ctx context.Context) string {
 		return "Only root can test how virtual machines run here."
 	}
 	remembered := ""
-	if first := (node{s.layout, 1}).directory(); exists(first) {
+	if first := (Node{s.layout, 1}).Directory(); exists(first) {
 		remembered = first
 	}
 	driver, err := vm.New(vm.Config{Instances: s.layout.nodes(), Mark: ClusterName, Taps: install.NoTaps{}, Cache: remembered})

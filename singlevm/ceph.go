@@ -23,12 +23,12 @@ const (
 )
 
 // wantsCeph reports whether this setup or an earlier one had --ceph.
-func (s *Setup) wantsCeph() bool { return s.config.Ceph || s.layout.ceph().Created() }
+func (s *Setup) wantsCeph() bool { return s.config.Ceph || s.layout.Ceph().Created() }
 
 // cephSection returns the section "storage" of a cluster with its own Ceph.
-func (l layout) cephSection() string {
+func (l Layout) cephSection() string {
 	return fmt.Sprintf("storage:\n  filesystems: ceph\n  ceph: {pool: %s, user: %s, configuration: %q, keyring: %q}\n",
-		miniceph.Pool, miniceph.User, l.ceph().Configuration(), l.ceph().Keyring())
+		miniceph.Pool, miniceph.User, l.Ceph().Configuration(), l.Ceph().Keyring())
 }
 
 // cephChecks returns what --ceph requires.
@@ -56,7 +56,7 @@ func (s *Setup) cephFits(context.Context) error {
 		return fmt.Errorf("%w: --storage would replace the Ceph that --ceph starts; omit --storage", cluster.ErrInvalid)
 	case memory:
 		return fmt.Errorf("%w: a store in memory would forget the volumes in Ceph; use --memory-store=false", cluster.ErrInvalid)
-	case exists(s.layout.storageFile()) && !s.layout.ceph().Created():
+	case exists(s.layout.storageFile()) && !s.layout.Ceph().Created():
 		return fmt.Errorf("%w: this cluster was set up with --storage; omit --ceph, or delete the cluster with `%s`", cluster.ErrConflict,
 			s.layout.command("cleanup"))
 	}
@@ -72,31 +72,31 @@ func (s *Setup) cephStep(name string, do func(context.Context) error) []step {
 }
 
 func (s *Setup) createCeph(ctx context.Context) error {
-	return s.layout.ceph().Create(ctx, netip.MustParseAddrPort(cephMonitor))
+	return s.layout.Ceph().Create(ctx, netip.MustParseAddrPort(cephMonitor))
 }
 
 // cephDaemons returns the daemons of the cluster's own Ceph, if it has one.
-func (l layout) cephDaemons() []supervise.Daemon {
-	if !l.ceph().Created() {
+func (l Layout) cephDaemons() []supervise.Daemon {
+	if !l.Ceph().Created() {
 		return nil
 	}
 	command := func(words []string) []string {
 		return append([]string{packages.Find(words[0])}, words[1:]...)
 	}
 	return []supervise.Daemon{
-		{Name: "ceph-mon", Summary: "Ceph's monitor", Command: command(l.ceph().MonitorCommand())},
-		{Name: "ceph-osd", Summary: "Ceph's OSD", Command: command(l.ceph().OSDCommand()), After: []string{"ceph-mon"}},
+		{Name: "ceph-mon", Summary: "Ceph's monitor", Command: command(l.Ceph().MonitorCommand())},
+		{Name: "ceph-osd", Summary: "Ceph's OSD", Command: command(l.Ceph().OSDCommand()), After: []string{"ceph-mon"}},
 	}
 }
 
 // awaitCeph waits until all nodes reach the cluster's own Ceph, if it has one.
 func (s *Setup) awaitCeph(ctx context.Context) error {
-	if !s.layout.ceph().Created() {
+	if !s.layout.Ceph().Created() {
 		return nil
 	}
 	waiting, cancel := context.WithTimeout(ctx, s.scaled(bootLimit))
 	defer cancel()
-	if err := s.layout.ceph().Await(waiting); err != nil {
+	if err := s.layout.Ceph().Await(waiting); err != nil {
 		return s.notUp(ctx, err)
 	}
 	err := until(waiting, 100*time.Millisecond, func() error {
@@ -117,10 +117,10 @@ func (s *Setup) awaitCeph(ctx context.Context) error {
 // removeCephUsers removes all that may use Ceph while it still runs. The data is about to be
 // deleted, so the mappers are killed: then nothing waits for a Ceph that is down or full.
 func (s *Setup) removeCephUsers(ctx context.Context) error {
-	err := s.eachNode(func(id string, n node) error {
+	err := s.eachNode(func(id string, n Node) error {
 		return errors.Join(s.remains(id, n).SignalMappers(unix.SIGKILL), n.joinCeph())
 	})
-	if exists(s.layout.daemons()) {
+	if exists(s.layout.Daemons()) {
 		_ = s.supervisor.Apply(ctx, s.layout.cephDaemons()) // the next step ends all daemons anyway
 	}
 	return errors.Join(err, s.removeContainers(ctx), s.removeProcesses(ctx))

@@ -24,23 +24,23 @@ import (
 // groupBase is just below the ids of QEMU's users, where distributions assign none.
 const groupBase = 1_999_999_000
 
-func (n node) group() string { return strconv.Itoa(groupBase + n.number) }
+func (n Node) group() string { return strconv.Itoa(groupBase + n.Number) }
 
-// inGroup returns a command that runs another one with the node's group.
-func (n node) inGroup(command []string) []string {
+// InGroup returns a command that runs another one with the node's group.
+func (n Node) InGroup(command []string) []string {
 	return append([]string{packages.Find("setpriv"), "--groups", n.group()}, command...)
 }
 
-func (n node) cephTable() *nftables.Table {
-	return &nftables.Table{Family: nftables.TableFamilyIPv4, Name: "ciao_partition_ceph_" + strconv.Itoa(n.number)}
+func (n Node) cephTable() *nftables.Table {
+	return &nftables.Table{Family: nftables.TableFamilyIPv4, Name: "ciao_partition_ceph_" + strconv.Itoa(n.Number)}
 }
 
 // partitionCeph drops all packets between the node and Ceph. It marks the node's connections as
 // their packets leave, and drops marked packets as they arrive, so a sender gets no error.
-func (n node) partitionCeph() error {
-	mark := uint32(groupBase + n.number)
+func (n Node) partitionCeph() error {
+	mark := uint32(groupBase + n.Number)
 	groups := []uint32{mark}
-	instances, err := os.ReadDir(launcher.InstancesDirectory(n.directory()))
+	instances, err := os.ReadDir(launcher.InstancesDirectory(n.Directory()))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -70,7 +70,7 @@ func (n node) partitionCeph() error {
 		&expr.Counter{},
 		&expr.Verdict{Kind: expr.VerdictDrop},
 	}})
-	return cluster.Wrap(c.Flush(), "drop the packets between node %d and Ceph", n.number)
+	return cluster.Wrap(c.Flush(), "drop the packets between node %d and Ceph", n.Number)
 }
 
 // matchGroup is iptables' `-m owner --gid-owner GROUP --suppl-groups`. The match of nftables
@@ -85,11 +85,11 @@ func matchGroup(group uint32) expr.Any {
 }
 
 // joinCeph undoes partitionCeph.
-func (n node) joinCeph() error {
-	if !n.layout.ceph().Created() {
+func (n Node) joinCeph() error {
+	if !n.Layout.Ceph().Created() {
 		return nil
 	}
 	var c nftables.Conn
 	c.DelTable(c.AddTable(n.cephTable())) // deleting a missing table would fail
-	return cluster.Wrap(c.Flush(), "let node %d reach Ceph", n.number)
+	return cluster.Wrap(c.Flush(), "let node %d reach Ceph", n.Number)
 }

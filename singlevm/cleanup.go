@@ -54,18 +54,18 @@ func (s *Setup) Cleanup(ctx context.Context) error {
 	if err := errors.Join(problems...); err != nil {
 		return err
 	}
-	return s.steps(ctx, []step{{"files in " + s.layout.root, s.removeFiles}})
+	return s.steps(ctx, []step{{"files in " + s.layout.Root, s.removeFiles}})
 }
 
 // identified returns the nodes that have a certificate, by their ids.
-func (s *Setup) identified() (map[string]node, error) {
+func (s *Setup) identified() (map[string]Node, error) {
 	all, err := s.nodes()
 	if err != nil {
 		return nil, err
 	}
-	nodes := make(map[string]node)
+	nodes := make(map[string]Node)
 	for _, n := range all {
-		id, err := n.id()
+		id, err := n.ID()
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func (s *Setup) identified() (map[string]node, error) {
 }
 
 // eachNode calls do for all identified nodes at the same time.
-func (s *Setup) eachNode(do func(id string, n node) error) error {
+func (s *Setup) eachNode(do func(id string, n Node) error) error {
 	nodes, err := s.identified()
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (s *Setup) removeContainers(ctx context.Context) error {
 		return fmt.Errorf("%w: the Docker Engine does not answer (%w), so its containers and networks stay: start it and run `%s` again", cluster.ErrUnavailable, err,
 			s.layout.command("cleanup"))
 	}
-	if err := s.eachNode(func(id string, n node) error { return s.cleanNode(ctx, id, n) }); err != nil {
+	if err := s.eachNode(func(id string, n Node) error { return s.cleanNode(ctx, id, n) }); err != nil {
 		return err
 	}
 	return s.removeImage(ctx)
@@ -109,31 +109,31 @@ func (s *Setup) removeContainers(ctx context.Context) error {
 
 // removeProcesses removes the nodes' processes and VMs, and then their mounts of volumes in Ceph.
 func (s *Setup) removeProcesses(ctx context.Context) error {
-	return errors.Join(sandbox.Release(ctx, sandbox.ControllerMark(ClusterName)), s.eachNode(func(id string, n node) error {
+	return errors.Join(sandbox.Release(ctx, sandbox.ControllerMark(ClusterName)), s.eachNode(func(id string, n Node) error {
 		return errors.Join(s.remains(id, n).Instances(ctx), s.remains(id, n).Volumes(ctx))
 	}))
 }
 
 // remains are what a node's launcher has made.
-func (s *Setup) remains(id string, n node) install.Remains {
-	return install.Remains{Cluster: ClusterName, Node: id, Directory: n.directory(), Underlay: underlayBridge, Engine: s.engine.DaemonHost()}
+func (s *Setup) remains(id string, n Node) install.Remains {
+	return install.Remains{Cluster: ClusterName, Node: id, Directory: n.Directory(), Underlay: UnderlayBridge, Engine: s.engine.DaemonHost()}
 }
 
 // cleanNode removes a node's containers and networks.
-func (s *Setup) cleanNode(ctx context.Context, id string, n node) error {
+func (s *Setup) cleanNode(ctx context.Context, id string, n Node) error {
 	return s.remains(id, n).Containers(ctx, func(containers *container.Driver) error {
-		return s.awaitPendingCreates(ctx, containers, launcher.InstancesDirectory(n.directory()))
+		return s.awaitPendingCreates(ctx, containers, launcher.InstancesDirectory(n.Directory()))
 	})
 }
 
 // awaitPendingCreates waits until the engine has created what a killed launcher asked for, so that
 // it can be removed.
 func (s *Setup) awaitPendingCreates(ctx context.Context, containers *container.Driver, directory string) error {
-	if _, err := s.engine.ImageInspect(ctx, busyboxImage); err != nil {
+	if _, err := s.engine.ImageInspect(ctx, BusyboxImage); err != nil {
 		if errdefs.IsNotFound(err) {
 			return nil // setup did not come to the launcher
 		}
-		return fmt.Errorf("look for the image %s: %w", busyboxImage, err)
+		return fmt.Errorf("look for the image %s: %w", BusyboxImage, err)
 	}
 	entries, err := os.ReadDir(directory)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -145,7 +145,7 @@ func (s *Setup) awaitPendingCreates(ctx context.Context, containers *container.D
 			instances = append(instances, entry.Name())
 		}
 	}
-	return containers.AwaitPendingCreates(ctx, busyboxImage, instances)
+	return containers.AwaitPendingCreates(ctx, BusyboxImage, instances)
 }
 
 // removeSockets removes the sockets and hooks by which the engine calls launchers, also those of
@@ -164,7 +164,7 @@ func removeSockets(context.Context) error {
 
 // removeNamespaces removes the networks of the nodes and of their CNCIs.
 func (s *Setup) removeNamespaces(ctx context.Context) error {
-	problems := []error{s.eachNode(func(id string, n node) error { return s.remains(id, n).Networks(ctx) })}
+	problems := []error{s.eachNode(func(id string, n Node) error { return s.remains(id, n).Networks(ctx) })}
 	names, err := filepath.Glob(netns.Path("ciao-" + ClusterName + "-*"))
 	problems = append(problems, err, outside.Remove()) // which a killed verify leaves
 	for _, name := range names {                       // of a node whose certificate is gone
@@ -175,19 +175,19 @@ func (s *Setup) removeNamespaces(ctx context.Context) error {
 
 // spacesOf are the namespaces of a node's CNCIs.
 func spacesOf(node string) *kernel.Spaces {
-	return install.Remains{Cluster: ClusterName, Node: node, Underlay: underlayBridge}.Spaces()
+	return install.Remains{Cluster: ClusterName, Node: node, Underlay: UnderlayBridge}.Spaces()
 }
 
 // removeFiles removes the directory, and its parent if that is empty then. Places where something
 // is mounted are emptied and stay.
 func (s *Setup) removeFiles(context.Context) error {
-	if err := os.RemoveAll(s.layout.root); err != nil {
-		if !errors.Is(err, syscall.EBUSY) || !isEmptied(s.layout.root) {
-			return fmt.Errorf("remove %s: %w", s.layout.root, err)
+	if err := os.RemoveAll(s.layout.Root); err != nil {
+		if !errors.Is(err, syscall.EBUSY) || !isEmptied(s.layout.Root) {
+			return fmt.Errorf("remove %s: %w", s.layout.Root, err)
 		}
-		s.progress.say("! %s is left, empty: something is mounted there", s.layout.root)
+		s.progress.say("! %s is left, empty: something is mounted there", s.layout.Root)
 	}
-	if s.layout.root == DefaultDirectory {
+	if s.layout.Root == DefaultDirectory {
 		_ = os.Remove(filepath.Dir(DefaultDirectory)) // it fails when something else lives there
 	}
 	return nil

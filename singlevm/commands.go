@@ -67,7 +67,7 @@ func (c *commands) app(version string) *cli.App {
 	}
 }
 
-func (c *commands) layout() layout { return layout{c.config.Directory} }
+func (c *commands) layout() Layout { return Layout{c.config.Directory} }
 
 // work is what a command does with the harness.
 type work func(run *cli.Context, s *Setup) error
@@ -136,7 +136,7 @@ func (c *commands) verify() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "Test the cluster without touching users' instances", UsageText: "  singlevm verify",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with virtual machines of " + debianImage + " instead of " + tinyImage + "; takes minutes without KVM"},
+			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with virtual machines of " + debianImage + " instead of " + TinyImage + "; takes minutes without KVM"},
 		},
 		Action: c.timed((*Setup).Verify, "All checks passed"),
 	}
@@ -154,7 +154,7 @@ func (c *commands) cleanup() *cli.Command {
 		Name: "cleanup", Usage: "Remove the cluster and all its data, in any state", UsageText: "  singlevm cleanup",
 		Action: func(run *cli.Context) error {
 			// DOCKER_HOST may name another engine by now.
-			if settings, err := config.Load(c.layout().clusterFile()); err == nil {
+			if settings, err := config.Load(c.layout().ClusterFile()); err == nil {
 				c.config.Docker = settings.Launcher.Docker
 			}
 			return c.timed((*Setup).Cleanup, "Nothing is left")(run)

@@ -47,8 +47,8 @@ func (s *Setup) SetControllers(ctx context.Context, number int, running bool) er
 		return err
 	}
 	defer unlock()
-	nodes := slices.DeleteFunc(s.layout.controllers(), func(n node) bool {
-		return number != 0 && n.number != number || n.fault() == stopped && n.replicated()
+	nodes := slices.DeleteFunc(s.layout.controllers(), func(n Node) bool {
+		return number != 0 && n.Number != number || n.fault() == stopped && n.replicated()
 	})
 	if len(nodes) == 0 {
 		return fmt.Errorf("%w: there is no such controller, or its node is stopped; see `%s` and `%s`", cluster.ErrNotFound,

@@ -30,32 +30,32 @@ func badControllers(count int) error {
 }
 
 // port offsets a daemon's default port by the node's number, because all nodes share one host.
-func (n node) port(usual int) int { return usual + portStride*(n.number-1) }
+func (n Node) port(usual int) int { return usual + portStride*(n.Number-1) }
 
-func (n node) address(usualPort int) string {
-	return net.JoinHostPort(hostAddress, strconv.Itoa(n.port(usualPort)))
+func (n Node) address(usualPort int) string {
+	return net.JoinHostPort(HostAddress, strconv.Itoa(n.port(usualPort)))
 }
 
 // isController reports whether the node runs a controller, or is about to.
-func (n node) isController() bool { return exists(n.member().PKI().CAKeyFile()) }
+func (n Node) isController() bool { return exists(n.member().PKI().CAKeyFile()) }
 
 // replicated reports whether the node's cluster file is that of one of several controllers.
-func (n node) replicated() bool {
+func (n Node) replicated() bool {
 	settings, err := config.Load(n.member().ClusterFile())
 	return err == nil && settings.Replicated()
 }
 
 // controllers returns the nodes that run one. In a new cluster that is the first node.
-func (l layout) controllers() []node {
+func (l Layout) controllers() []Node {
 	all, _ := l.allNodes() // the callers' other steps report an error
-	if all = slices.DeleteFunc(all, func(n node) bool { return !n.isController() }); len(all) == 0 {
-		return []node{{l, 1}}
+	if all = slices.DeleteFunc(all, func(n Node) bool { return !n.isController() }); len(all) == 0 {
+		return []Node{{l, 1}}
 	}
 	return all
 }
 
 // addresses returns the address of one daemon of each controller, by its usual port.
-func (l layout) addresses(usualPort int) (all []string) {
+func (l Layout) addresses(usualPort int) (all []string) {
 	for _, n := range l.controllers() {
 		all = append(all, n.address(usualPort))
 	}
@@ -63,22 +63,22 @@ func (l layout) addresses(usualPort int) (all []string) {
 }
 
 // apis lists the controllers as CIAO_CONTROLLER does.
-func (l layout) apis() string {
+func (l Layout) apis() string {
 	all := l.addresses(config.APIPort)
-	if all[0] == (node{l, 1}).address(config.APIPort) {
-		all[0] = hostAddress
+	if all[0] == (Node{l, 1}).address(config.APIPort) {
+		all[0] = HostAddress
 	}
 	return strings.Join(all, ",")
 }
 
 // webNode is the node whose cluster file configures the one web daemon.
-func (l layout) webNode() node { return l.controllers()[0] }
+func (l Layout) webNode() Node { return l.controllers()[0] }
 
 // setHarness tells the node's launcher how a promotion or a demotion changes the daemons.
-func (n node) setHarness() error {
+func (n Node) setHarness() error {
 	return n.member().SetHarness(install.Harness{
-		Lock:        n.layout.lock(),
-		Apply:       []string{n.layout.program("singlevm"), "apply", "--directory", n.layout.root},
+		Lock:        n.Layout.lock(),
+		Apply:       []string{n.Layout.program("singlevm"), "apply", "--directory", n.Layout.Root},
 		StoreListen: n.address(config.StorePort),
 	})
 }
@@ -86,16 +86,16 @@ func (n node) setHarness() error {
 // Apply makes the daemons and the users' environments match the nodes' files. A promotion or a
 // demotion calls it while holding the lock.
 func (s *Setup) Apply(ctx context.Context) error {
-	if !exists(s.layout.clusterFile()) {
+	if !exists(s.layout.ClusterFile()) {
 		return noCluster{s.layout}
 	}
 	return errors.Join(s.startDaemons(ctx), s.layout.followControllers())
 }
 
 // followControllers updates the users' environments. Their other lines depend on how setup ran.
-func (l layout) followControllers() error {
+func (l Layout) followControllers() error {
 	for _, name := range tenantNames {
-		text, err := os.ReadFile(l.environment(name))
+		text, err := os.ReadFile(l.Environment(name))
 		if err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ func (l layout) followControllers() error {
 				lines[i] = variable + "=" + terminal.Quote(l.controllers()[0].member().ClusterFile())
 			}
 		}
-		if err := replaceFile(l.environment(name), []byte(strings.Join(lines, "\n")), 0o644); err != nil {
+		if err := replaceFile(l.Environment(name), []byte(strings.Join(lines, "\n")), 0o644); err != nil {
 			return err
 		}
 	}
@@ -188,7 +188,7 @@ func (s *Setup) toPromote(present []api.Controller) (ids []string, err error) {
 	}
 	nodes, err := s.nodes()
 	for _, n := range nodes {
-		id, problem := n.id()
+		id, problem := n.ID()
 		if err = errors.Join(err, problem); !listed[id] {
 			ids = append(ids, id)
 		}

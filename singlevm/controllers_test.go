@@ -20,7 +20,7 @@ func TestSetupFollowsTheControllers(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(os.WriteFile(s.program("ciao"), nil, 0o755), os.WriteFile(s.program("singlevm"), nil, 0o755)))
 	require.NoError(t, s.makeFiles(t.Context()))
-	first, second, third := node{s.layout, 1}, node{s.layout, 2}, node{s.layout, 3}
+	first, second, third := Node{s.layout, 1}, Node{s.layout, 2}, Node{s.layout, 3}
 
 	text, err := s.clusterFileText(second)
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func TestSetupFollowsTheControllers(t *testing.T) {
 	authority, err := certs.LoadAuthority(first.member().PKI().CAFile(), first.member().PKI().CAKeyFile())
 	require.NoError(t, errors.Join(err, authority.Save(second.member().PKI().CAFile(), second.member().PKI().CAKeyFile())))
 	require.NoError(t, s.layout.followControllers())
-	if env, _ := os.ReadFile(s.layout.environment("blue")); !strings.Contains(string(env), "CIAO_CONTROLLER=198.51.100.1,198.51.100.1:8989\n") {
+	if env, _ := os.ReadFile(s.layout.Environment("blue")); !strings.Contains(string(env), "CIAO_CONTROLLER=198.51.100.1,198.51.100.1:8989\n") {
 		t.Errorf("the environment is\n%s", env)
 	}
 

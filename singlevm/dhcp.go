@@ -15,7 +15,7 @@ func (s *Setup) dhcpArguments() []string {
 		"--keep-in-foreground", "--conf-file=/dev/null", "--log-facility=-", "--user=root",
 		"--interface=" + underlayHost, "--except-interface=lo", "--bind-interfaces",
 		"--dhcp-range=" + leaseFirst + "," + leaseLast + ",255.255.255.0,1h",
-		"--dhcp-option=option:router," + hostAddress, "--dhcp-option=option:dns-server," + hostAddress,
+		"--dhcp-option=option:router," + HostAddress, "--dhcp-option=option:dns-server," + HostAddress,
 		"--dhcp-leasefile=" + s.layout.leases(), "--dhcp-authoritative", "--no-ping", "--no-hosts",
 		"--pid-file=" + filepath.Join(s.layout.gateway(), "dnsmasq.pid"), "--cache-size=1000",
 	}

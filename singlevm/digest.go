@@ -13,7 +13,7 @@ import (
 
 // digest returns the digest of an image's file. It reads the file only when that has changed,
 // because reading takes longer than all else in a repeated setup.
-func (l layout) digest(name, disk string) (string, error) {
+func (l Layout) digest(name, disk string) (string, error) {
 	identity, err := supervise.IdentityOf(disk)
 	if err != nil {
 		return "", err

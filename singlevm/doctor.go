@@ -52,7 +52,7 @@ func (s *Setup) checks() []check {
 		{name: "kernel", needed: true, look: s.tryKernel},
 		{name: "Docker Engine", needed: true, look: s.dockerAnswers},
 		{name: "disk space", needed: true, look: s.space},
-		{name: "bridge " + underlayBridge, needed: true, look: func(context.Context) error { return ownLink(underlayBridge, mark("underlay")) }},
+		{name: "bridge " + UnderlayBridge, needed: true, look: func(context.Context) error { return ownLink(UnderlayBridge, mark("underlay")) }},
 		{name: "link " + underlayHost, needed: true, look: func(context.Context) error { return ownLink(underlayHost, mark("host")) }},
 		{name: "address range " + underlayPrefix, needed: true, look: rangeFree},
 		{name: "ports", needed: true, look: s.portsFree},
@@ -165,17 +165,17 @@ func (s *Setup) engineRuntime(ctx context.Context) string {
 }
 
 func (s *Setup) space(context.Context) error {
-	directory := s.layout.root
+	directory := s.layout.Root
 	for !exists(directory) {
 		directory = filepath.Dir(directory)
 	}
 	if err := install.HasSpace(directory, neededSpace); err != nil {
 		return fmt.Errorf("%w, or choose another --directory", err)
 	}
-	if err := startsPrograms(directory); err != nil || !exists(s.layout.controller()) {
+	if err := startsPrograms(directory); err != nil || !exists(s.layout.Controller()) {
 		return err
 	}
-	return install.HasSpace(s.layout.controller(), littleSpace) // the store may have a disk of its own
+	return install.HasSpace(s.layout.Controller(), littleSpace) // the store may have a disk of its own
 }
 
 // startsPrograms refuses a disk from which the daemons' programs cannot be started.
@@ -193,7 +193,7 @@ const littleSpace = 128 << 20
 
 // full says that the store's disk is full or nearly so. It is empty when there is room.
 func (s *Setup) full() string {
-	directory := s.layout.controller()
+	directory := s.layout.Controller()
 	disk, err := diskspace.Of(directory)
 	switch free := disk.Free; {
 	case err != nil: // there is no store
@@ -233,7 +233,7 @@ func checkPorts(ctx context.Context) error {
 		return errors.Join(failed, err)
 	}}
 	for name, port := range map[string]int{"scheduler": config.SSNTPPort, "controller": config.APIPort} {
-		listener, err := anyAddress.Listen(ctx, "tcp4", fmt.Sprintf("%s:%d", hostAddress, port))
+		listener, err := anyAddress.Listen(ctx, "tcp4", fmt.Sprintf("%s:%d", HostAddress, port))
 		if err != nil {
 			return fmt.Errorf("%w: port %d, which the %s needs, is in use (%w): `%s` shows which process uses it", cluster.ErrConflict, port, name, err, hint.Sudo("ss -ltnp"))
 		}

@@ -23,7 +23,7 @@ func (c *commands) env() *cli.Command {
 			if !slices.Contains(tenantNames, tenant) {
 				return terminal.Usage("setup creates the tenants %s", strings.Join(tenantNames, " and "))
 			}
-			text, err := os.ReadFile(c.layout().environment(tenant))
+			text, err := os.ReadFile(c.layout().Environment(tenant))
 			if err != nil {
 				return noCluster{c.layout()}
 			}

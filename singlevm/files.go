@@ -63,7 +63,7 @@ func (s *Setup) makeFiles(context.Context) error {
 // first. Setup took them from its flags, its environment and the host name, which may all differ
 // now, and a changed file restarts every daemon and CNCI.
 func (s *Setup) keepSettings() error {
-	present, err := config.Load(s.layout.clusterFile())
+	present, err := config.Load(s.layout.ClusterFile())
 	if err != nil {
 		return fmt.Errorf("%w; `%s` writes the file again", err, s.layout.command("setup"))
 	}
@@ -118,15 +118,15 @@ func (s *Setup) issueUsers(authority *certs.Authority) error {
 	if err != nil {
 		return err
 	}
-	if err := authority.Trusted().Save(s.layout.userCA()); err != nil {
+	if err := authority.Trusted().Save(s.layout.UserCA()); err != nil {
 		return err
 	}
-	subjects := map[string]certs.Subject{operatorName: certs.User(operatorName, "admin")}
+	subjects := map[string]certs.Subject{OperatorName: certs.User(OperatorName, "admin")}
 	for name, id := range ids {
 		subjects[name] = certs.User(name, id)
 	}
 	for name, subject := range subjects {
-		if err := install.IssueUser(authority, s.layout.user(name), subject); err != nil {
+		if err := install.IssueUser(authority, s.layout.User(name), subject); err != nil {
 			return err
 		}
 	}
@@ -135,7 +135,7 @@ func (s *Setup) issueUsers(authority *certs.Authority) error {
 		if err != nil {
 			return err
 		}
-		if err := replaceFile(s.layout.environment(name), []byte(text), 0o644); err != nil {
+		if err := replaceFile(s.layout.Environment(name), []byte(text), 0o644); err != nil {
 			return err
 		}
 	}
@@ -156,12 +156,12 @@ func (s *Setup) giveToCaller() error {
 	if err != nil {
 		return fmt.Errorf("the group of %s: %w", caller.Username, err)
 	}
-	for _, name := range append([]string{operatorName}, tenantNames...) {
-		if err := os.Chown(s.layout.user(name), uid, gid); err != nil {
+	for _, name := range append([]string{OperatorName}, tenantNames...) {
+		if err := os.Chown(s.layout.User(name), uid, gid); err != nil {
 			return fmt.Errorf("give the certificate of %s to %s: %w", name, caller.Username, err)
 		}
 	}
-	if ceph := s.layout.ceph(); ceph.Created() {
+	if ceph := s.layout.Ceph(); ceph.Created() {
 		return os.Chown(ceph.AdminKeyring(), uid, gid)
 	}
 	return nil
@@ -172,7 +172,7 @@ func (s *Setup) giveToCaller() error {
 func (s *Setup) environmentText(name, id string) (string, error) {
 	var ceph string
 	if s.wantsCeph() {
-		ceph = s.layout.ceph().Configuration()
+		ceph = s.layout.Ceph().Configuration()
 	}
 	return templates.Render("singlevm/environment.sh", struct {
 		Controller, Tenant                             string
@@ -182,9 +182,9 @@ func (s *Setup) environmentText(name, id string) (string, error) {
 	}{
 		Controller:       s.layout.apis(),
 		Tenant:           id,
-		Certificate:      s.layout.user(name),
-		AdminCertificate: s.layout.user(operatorName),
-		CA:               s.layout.userCA(),
+		Certificate:      s.layout.User(name),
+		AdminCertificate: s.layout.User(OperatorName),
+		CA:               s.layout.UserCA(),
 		ClusterFile:      s.layout.controllers()[0].member().ClusterFile(),
 		Programs:         s.config.Programs,
 		Ceph:             ceph,
@@ -213,7 +213,7 @@ type clusterFile struct {
 }
 
 // writeClusterFile writes the file that a node's daemons read.
-func (s *Setup) writeClusterFile(n node) error {
+func (s *Setup) writeClusterFile(n Node) error {
 	if s.keepFiles && exists(n.member().ClusterFile()) {
 		return nil
 	}
@@ -225,8 +225,8 @@ func (s *Setup) writeClusterFile(n node) error {
 }
 
 // clusterFileText returns a node's cluster file as setup would write it.
-func (s *Setup) clusterFileText(n node) (string, error) {
-	hostname, err := n.hostname()
+func (s *Setup) clusterFileText(n Node) (string, error) {
+	hostname, err := n.Hostname()
 	if err != nil {
 		return "", err
 	}
@@ -240,13 +240,13 @@ func (s *Setup) clusterFileText(n node) (string, error) {
 		api = first.address(config.APIPort)
 	}
 	text, err := templates.Render("singlevm/cluster.yaml", clusterFile{
-		Version: config.Version, Name: ClusterName, TimeScale: s.config.TimeScale, Address: hostAddress,
+		Version: config.Version, Name: ClusterName, TimeScale: s.config.TimeScale, Address: HostAddress,
 		SSNTPPort: n.port(config.SSNTPPort), APIPort: n.port(config.APIPort), Hub: first.address(config.SSNTPPort), API: api,
-		Docker: cmp.Or(s.config.Docker, s.engine.DaemonHost()), Hostname: hostname, Number: n.number, Emulated: emulation(),
-		PKI: n.files().pki(), Scheduler: n.files().scheduler(), Controller: n.files().controller(), Launcher: n.directory(),
+		Docker: cmp.Or(s.config.Docker, s.engine.DaemonHost()), Hostname: hostname, Number: n.Number, Emulated: emulation(),
+		PKI: n.Files().PKI(), Scheduler: n.Files().scheduler(), Controller: n.Files().Controller(), Launcher: n.Directory(),
 		Placement:   cmp.Or(s.config.Placement, present.Scheduler.Placement, config.Spread),
 		MemoryStore: n == first && *cmp.Or(s.config.MemoryStore, &present.Controller.Store.Memory),
-		Underlay:    underlayBridge, Blocked: []string{underlayPrefix, underlayPrefix6},
+		Underlay:    UnderlayBridge, Blocked: []string{underlayPrefix, underlayPrefix6},
 	})
 	if err != nil {
 		return "", err
@@ -255,10 +255,10 @@ func (s *Setup) clusterFileText(n node) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if n.number == 1 && !ingressLines.MatchString(storage) {
+	if n.Number == 1 && !ingressLines.MatchString(storage) {
 		text += keptSection(n.member().ClusterFile(), ingressLines)
 	}
-	if n.number == 1 && !webLines.MatchString(storage) {
+	if n.Number == 1 && !webLines.MatchString(storage) {
 		text += keptSection(n.member().ClusterFile(), webLines)
 	}
 	if n == first && !webLines.MatchString(storage) {
@@ -272,7 +272,7 @@ func (s *Setup) clusterFileText(n node) (string, error) {
 // controllerFileText returns the cluster file of one of several controllers. Promotions and
 // adoptions have written parts of it, so setup changes only what its flags and the machine decide.
 // The first controller gets the cluster-wide keys, and the others adopt them.
-func (s *Setup) controllerFileText(n node, hostname string) (string, error) {
+func (s *Setup) controllerFileText(n Node, hostname string) (string, error) {
 	file := n.member().ClusterFile()
 	before, err := os.ReadFile(file)
 	if err != nil {

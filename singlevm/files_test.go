@@ -26,23 +26,23 @@ func TestAddingANodeKeepsTheClusterFile(t *testing.T) {
 	directory := t.TempDir()
 	setup, err := New(Config{Directory: directory, TimeScale: 3, Docker: "unix://" + directory + "/docker.sock"})
 	require.NoError(t, err)
-	first := node{setup.layout, 1}
+	first := Node{setup.layout, 1}
 	require.NoError(t, setup.writeClusterFile(first))
-	before, err := os.ReadFile(setup.layout.clusterFile())
+	before, err := os.ReadFile(setup.layout.ClusterFile())
 	require.NoError(t, err)
 	before = append(before, "# not what setup would write now\n"...)
-	require.NoError(t, os.WriteFile(setup.layout.clusterFile(), before, 0o600))
+	require.NoError(t, os.WriteFile(setup.layout.ClusterFile(), before, 0o600))
 
 	add, err := New(Config{Directory: directory})
 	require.NoError(t, err)
 	require.NoError(t, add.keepSettings())
 	require.NoError(t, add.writeClusterFile(first))
-	second := node{add.layout, 2}
+	second := Node{add.layout, 2}
 	require.NoError(t, add.writeClusterFile(second))
 	if text, _ := os.ReadFile(second.member().ClusterFile()); !strings.Contains(string(text), "time_scale: 3") || !strings.Contains(string(text), directory+"/docker.sock") {
 		t.Errorf("the new node has\n%s", text)
 	}
-	if after, _ := os.ReadFile(setup.layout.clusterFile()); string(after) != string(before) {
+	if after, _ := os.ReadFile(setup.layout.ClusterFile()); string(after) != string(before) {
 		t.Errorf("it was\n%s\nand is\n%s", before, after)
 	}
 }
@@ -64,12 +64,12 @@ func TestSetupKeepsTheSectionIngress(t *testing.T) {
 	directory := t.TempDir()
 	setup, err := New(Config{Directory: directory, TimeScale: 1, Docker: "unix://" + directory + "/docker.sock"})
 	require.NoError(t, err)
-	first := node{setup.layout, 1}
+	first := Node{setup.layout, 1}
 	require.NoError(t, setup.writeClusterFile(first))
 	text, err := setup.clusterFileText(first)
 	require.NoError(t, err)
 	text += "ingress:\n  dns_hook: /usr/local/bin/hook\n"
-	require.NoError(t, os.WriteFile(setup.layout.clusterFile(), []byte(text), 0o600))
+	require.NoError(t, os.WriteFile(setup.layout.ClusterFile(), []byte(text), 0o600))
 	if again, err := setup.clusterFileText(first); again != text {
 		t.Errorf("it was\n%s\nand becomes\n%s%v", text, again, err)
 	}

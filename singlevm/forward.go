@@ -30,7 +30,7 @@ func (s *Setup) Forward(ctx context.Context, log *slog.Logger) error {
 	}
 	defer closeAll(listeners)
 	for _, listener := range listeners {
-		go forward(ctx, listener, net.JoinHostPort(ingressAddress, strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)), log)
+		go forward(ctx, listener, net.JoinHostPort(IngressAddress, strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)), log)
 	}
 	<-ctx.Done()
 	return nil

@@ -26,10 +26,10 @@ const (
 )
 
 // gatewayFirewall is the firewall by which instances reach the outside through this machine.
-func gatewayFirewall(l layout) *firewall.Gateway {
+func gatewayFirewall(l Layout) *firewall.Gateway {
 	return firewall.NewGateway(firewall.GatewayConfig{
 		Cluster: ClusterName, Interface: underlayHost, Underlay: netip.MustParsePrefix(underlayPrefix),
-		Underlay6: netip.MustParsePrefix(underlayPrefix6), Address: netip.MustParseAddr(hostAddress), Address6: netip.MustParseAddr(hostAddress6),
+		Underlay6: netip.MustParsePrefix(underlayPrefix6), Address: netip.MustParseAddr(HostAddress), Address6: netip.MustParseAddr(hostAddress6),
 		State: filepath.Join(l.gateway(), "before.json"),
 	})
 }
@@ -83,8 +83,8 @@ func engineIdentity() string {
 }
 
 // operator returns the operator's client, or says what is missing.
-func (l layout) operator() (*client.Client, error) {
-	config := l.client(operatorName)
+func (l Layout) operator() (*client.Client, error) {
+	config := l.Client(OperatorName)
 	if !exists(config.Certificate) {
 		return nil, noCluster{l}
 	}
@@ -92,7 +92,7 @@ func (l layout) operator() (*client.Client, error) {
 }
 
 // noCluster is the error of commands that need a cluster when there is none.
-type noCluster struct{ layout layout }
+type noCluster struct{ layout Layout }
 
 func (e noCluster) Error() string {
 	return "there is no cluster on this machine: run `" + e.layout.command("setup") + "`"

@@ -11,24 +11,24 @@ import (
 )
 
 // userCommand returns a command of singlevm for this cluster, as the user must type it.
-func (l layout) userCommand(arguments string) string {
+func (l Layout) userCommand(arguments string) string {
 	command := hint.Program("singlevm") + " " + arguments
-	if l.root != DefaultDirectory {
-		command += " --directory " + terminal.Quote(l.root)
+	if l.Root != DefaultDirectory {
+		command += " --directory " + terminal.Quote(l.Root)
 	}
 	return command
 }
 
 // command is like userCommand, for a command that needs root.
-func (l layout) command(format string, args ...any) string {
+func (l Layout) command(format string, args ...any) string {
 	return hint.Sudo(l.userCommand(fmt.Sprintf(format, args...)))
 }
 
 // installCommand returns the command that installs what is missing.
-func installCommand() string { return layout{DefaultDirectory}.command("install") }
+func installCommand() string { return Layout{DefaultDirectory}.command("install") }
 
 // startCommand returns the shell command that restarts a stopped cluster.
-func (l layout) startCommand() string {
+func (l Layout) startCommand() string {
 	if supervise.SystemdRuns() {
 		return l.command("setup")
 	}
@@ -46,7 +46,7 @@ func imageAdvice() string {
 }
 
 // nextSteps returns commands that work in this order, also when pasted with their comments.
-func (l layout) nextSteps() string {
+func (l Layout) nextSteps() string {
 	env := `eval "$(` + l.userCommand("env") + `)"`
 	width := max(len(env), len(l.command("cleanup")))
 	line := func(command, comment string) string { return fmt.Sprintf("  %-*s   # %s", width, command, comment) }

@@ -10,7 +10,7 @@ import (
 func TestNextStepsCanBePasted(t *testing.T) {
 	t.Setenv("SUDO_UID", "1000")
 	const programs = `sudo() { echo "sudo $*"; }; ciao() { echo "ciao $1"; }; singlevm() { echo "echo $1 in $3"; }` + "\n"
-	got, err := exec.Command("sh", "-ec", programs+layout{"/my cluster"}.nextSteps()).CombinedOutput()
+	got, err := exec.Command("sh", "-ec", programs+Layout{"/my cluster"}.nextSteps()).CombinedOutput()
 	const want = `sudo singlevm verify --directory /my cluster
 env in /my cluster
 ciao create

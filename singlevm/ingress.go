@@ -15,14 +15,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 )
 
-// ingressAddress is the floating address: outside the pools and the DHCP range.
-const ingressAddress = "198.51.100.10"
+// IngressAddress is the floating address: outside the pools and the DHCP range.
+const IngressAddress = "198.51.100.10"
 
 // ingressDaemon forwards the machine's loopback ports to the floating address.
 const ingressDaemon = "ingress"
 
-// tenantDomains need no DNS: browsers and curl resolve names below localhost themselves (RFC 6761).
-var tenantDomains = map[string]string{"blue": "localhost", "green": "green.localhost"}
+// TenantDomains need no DNS: browsers and curl resolve names below localhost themselves (RFC 6761).
+var TenantDomains = map[string]string{"blue": "localhost", "green": "green.localhost"}
 
 func (s *Setup) wantsIngress() bool { return s.config.Ingress != nil && *s.config.Ingress }
 
@@ -57,7 +57,7 @@ func (s *Setup) ingressSteps() []step {
 	case s.config.Ingress == nil:
 		return nil
 	case *s.config.Ingress:
-		return []step{{"ingress at " + ingressAddress + " and on localhost", s.asOperator(s.enableIngress)}}
+		return []step{{"ingress at " + IngressAddress + " and on localhost", s.asOperator(s.enableIngress)}}
 	}
 	return []step{{"no ingress", s.asOperator(func(ctx context.Context, operator *client.Client) error {
 		_, err := operator.UpdateIngress(ctx, api.UpdateIngress{Nodes: &[]string{}})
@@ -87,30 +87,30 @@ func (s *Setup) enableIngress(ctx context.Context, operator *client.Client) erro
 	if err != nil {
 		return err
 	}
-	if _, err := operator.UpdateIngress(ctx, api.UpdateIngress{Nodes: new(slices.Sorted(maps.Keys(nodes))), Address: new(ingressAddress)}); err != nil {
+	if _, err := operator.UpdateIngress(ctx, api.UpdateIngress{Nodes: new(slices.Sorted(maps.Keys(nodes))), Address: new(IngressAddress)}); err != nil {
 		return err
 	}
 	for _, name := range tenantNames {
-		if _, err := operator.ForTenant(tenants[name]).CreateDomain(ctx, api.CreateDomain{Name: tenantDomains[name]}); err != nil {
-			return fmt.Errorf("grant %s to tenant %s: %w", tenantDomains[name], name, err)
+		if _, err := operator.ForTenant(tenants[name]).CreateDomain(ctx, api.CreateDomain{Name: TenantDomains[name]}); err != nil {
+			return fmt.Errorf("grant %s to tenant %s: %w", TenantDomains[name], name, err)
 		}
 	}
 	waiting, cancel := context.WithTimeout(ctx, s.scaled(upLimit))
 	defer cancel()
-	if err := until(waiting, 50*time.Millisecond, func() error { return s.layout.ingressProblem(waiting, operator) }); err != nil {
+	if err := until(waiting, 50*time.Millisecond, func() error { return s.layout.IngressProblem(waiting, operator) }); err != nil {
 		return s.notUp(ctx, err)
 	}
 	return nil
 }
 
-// ingressProblem returns nil if all of the ingress's nodes serve, and one has the floating address.
-func (l layout) ingressProblem(ctx context.Context, operator *client.Client) error {
+// IngressProblem returns nil if all of the ingress's nodes serve, and one has the floating address.
+func (l Layout) IngressProblem(ctx context.Context, operator *client.Client) error {
 	ingress, err := operator.Ingress(ctx)
 	switch {
 	case err != nil:
 		return err
-	case !ingress.Enabled || ingress.Address.String() != ingressAddress:
-		return errors.New("the ingress is not enabled at " + ingressAddress + "; run `" + l.command("setup --ingress") + "`")
+	case !ingress.Enabled || ingress.Address.String() != IngressAddress:
+		return errors.New("the ingress is not enabled at " + IngressAddress + "; run `" + l.command("setup --ingress") + "`")
 	}
 	for _, n := range ingress.Nodes {
 		switch {
@@ -121,7 +121,7 @@ func (l layout) ingressProblem(ctx context.Context, operator *client.Client) err
 		}
 	}
 	if !slices.ContainsFunc(ingress.Nodes, func(n api.IngressNode) bool { return n.HoldsAddress }) {
-		return errors.New("no node has the address " + ingressAddress + " yet")
+		return errors.New("no node has the address " + IngressAddress + " yet")
 	}
 	return nil
 }
@@ -130,8 +130,8 @@ func (l layout) ingressProblem(ctx context.Context, operator *client.Client) err
 func (s *Setup) ingressNote(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, s.scaled(2*time.Second))
 	defer cancel()
-	if err := s.asOperator(s.layout.ingressProblem)(ctx); err != nil {
+	if err := s.asOperator(s.layout.IngressProblem)(ctx); err != nil {
 		return err.Error()
 	}
-	return "serves *.localhost, and at " + ingressAddress
+	return "serves *.localhost, and at " + IngressAddress
 }

@@ -10,7 +10,7 @@ import (
 
 // inMemory reports whether the controller that started last has its store in memory.
 func (s *Setup) inMemory() bool {
-	return exists(config.Controller{Directory: s.layout.controller()}.NodesFile())
+	return exists(config.Controller{Directory: s.layout.Controller()}.NodesFile())
 }
 
 // guardMemoryStore refuses a command that would restart a controller with user data in memory.
@@ -19,11 +19,11 @@ func (s *Setup) guardMemoryStore(ctx context.Context, makesFiles bool) error {
 	if !s.inMemory() {
 		return nil
 	}
-	first := node{s.layout, 1}
+	first := Node{s.layout, 1}
 	guard := install.MemoryGuard{
-		Member: first.member(), Controller: config.Controller{Directory: s.layout.controller()}, Supervisor: s.supervisor,
-		Program: s.layout.program("ciao"), Operator: s.layout.client(operatorName), Stop: s.layout.command("controller stop"),
-		Recreated: []string{"image " + tinyImage, "image " + debianImage, "pool " + poolName, "pool " + poolName6},
+		Member: first.member(), Controller: config.Controller{Directory: s.layout.Controller()}, Supervisor: s.supervisor,
+		Program: s.layout.program("ciao"), Operator: s.layout.Client(OperatorName), Stop: s.layout.command("controller stop"),
+		Recreated: []string{"image " + TinyImage, "image " + debianImage, "pool " + PoolName, "pool " + poolName6},
 	}
 	for _, name := range tenantNames {
 		guard.Recreated = append(guard.Recreated, "tenant "+name)

@@ -17,65 +17,65 @@ import (
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 )
 
-// maxNodes bounds the launchers on one machine.
-const maxNodes = 16
+// MaxNodes bounds the launchers on one machine.
+const MaxNodes = 16
 
 func badNodes(count int) error {
-	return fmt.Errorf("%w: --nodes must be from 1 to %d, it is %d", cluster.ErrInvalid, maxNodes, count)
+	return fmt.Errorf("%w: --nodes must be from 1 to %d, it is %d", cluster.ErrInvalid, MaxNodes, count)
 }
 
-// node is one of the cluster's nodes: a launcher with an identity, a directory and a network
+// Node is one of the cluster's nodes: a launcher with an identity, a directory and a network
 // namespace of its own. Nodes share the machine's processors, memory and Docker Engine, and meet on
 // the underlay only.
-type node struct {
-	layout layout
-	number int
+type Node struct {
+	Layout Layout
+	Number int
 }
 
 // home is the node's directory.
-func (n node) home() string { return filepath.Join(n.layout.nodes(), strconv.Itoa(n.number)) }
+func (n Node) home() string { return filepath.Join(n.Layout.nodes(), strconv.Itoa(n.Number)) }
 
-// files says where the launcher's files are. Those of the first node are where a cluster of one has
+// Files says where the launcher's files are. Those of the first node are where a cluster of one has
 // them.
-func (n node) files() layout {
-	if n.number == 1 {
-		return n.layout
+func (n Node) Files() Layout {
+	if n.Number == 1 {
+		return n.Layout
 	}
-	return layout{n.home()}
+	return Layout{n.home()}
 }
 
-func (n node) member() install.Member { return install.Member{Directory: n.files().root} }
-func (n node) id() (string, error)    { return n.member().ID() }
-func (n node) directory() string      { return n.files().launcher() }
+func (n Node) member() install.Member { return install.Member{Directory: n.Files().Root} }
+func (n Node) ID() (string, error)    { return n.member().ID() }
+func (n Node) Directory() string      { return n.Files().Launcher() }
 
 // daemon returns the name of the node's launcher.
-func (n node) daemon() string { return n.named("launcher") }
+func (n Node) daemon() string { return n.named("launcher") }
 
 // named returns the name of the node's daemon with a role.
-func (n node) named(role string) string {
-	if n.number == 1 {
+func (n Node) named(role string) string {
+	if n.Number == 1 {
 		return role
 	}
-	return role + "-" + strconv.Itoa(n.number)
+	return role + "-" + strconv.Itoa(n.Number)
 }
 
 // failing returns the daemons that a fault of the node hits. A lone controller and its scheduler
 // run on, because no other could take over.
-func (n node) failing() []string {
+func (n Node) failing() []string {
 	if !n.replicated() {
 		return []string{n.daemon()}
 	}
 	return []string{n.daemon(), n.named("controller"), n.named("scheduler")}
 }
 
-// hostname returns the node's host name: the machine's own for the first node, with the node's
+// Hostname returns the node's host name: the machine's own for the first node, with the node's
 // number for others.
-func (n node) hostname() (string, error) {
+func (n Node) Hostname() (string, error) {
 	name, err := os.Hostname()
 	if err != nil {
 		return "", fmt.Errorf("the machine's host name: %w", err)
 	}
-	return numbered(name, n.number), nil
+	return numbered(name, n.Number), nil
 }
 
 func numbered(hostname string, number int) string {
@@ -90,20 +90,20 @@ func numbered(hostname string, number int) string {
 }
 
 // nodes are those that there are, in the order of their numbers.
-func (s *Setup) nodes() ([]node, error) { return s.layout.allNodes() }
+func (s *Setup) nodes() ([]Node, error) { return s.layout.allNodes() }
 
-func (l layout) allNodes() ([]node, error) {
+func (l Layout) allNodes() ([]Node, error) {
 	entries, err := os.ReadDir(l.nodes())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list the nodes: %w", err)
 	}
-	var found []node
+	var found []Node
 	for _, entry := range entries {
 		if number, err := strconv.Atoi(entry.Name()); err == nil && number > 0 {
-			found = append(found, node{l, number})
+			found = append(found, Node{l, number})
 		}
 	}
-	slices.SortFunc(found, func(a, b node) int { return a.number - b.number })
+	slices.SortFunc(found, func(a, b Node) int { return a.Number - b.Number })
 	return found, nil
 }
 
@@ -116,12 +116,12 @@ func (s *Setup) lockCluster(ctx context.Context) (unlock func(), err error) {
 }
 
 // lockNode finds a node and its id, and locks the cluster until unlock.
-func (s *Setup) lockNode(ctx context.Context, number int) (n node, id string, unlock func(), err error) {
+func (s *Setup) lockNode(ctx context.Context, number int) (n Node, id string, unlock func(), err error) {
 	if unlock, err = s.lockCluster(ctx); err != nil {
 		return n, id, nil, err
 	}
 	if n, err = s.node(number); err == nil {
-		id, err = n.id()
+		id, err = n.ID()
 	}
 	if err != nil {
 		unlock()
@@ -130,62 +130,62 @@ func (s *Setup) lockNode(ctx context.Context, number int) (n node, id string, un
 }
 
 // node finds a node by its number.
-func (s *Setup) node(number int) (node, error) {
+func (s *Setup) node(number int) (Node, error) {
 	all, err := s.nodes()
 	if err != nil {
-		return node{}, err
+		return Node{}, err
 	}
 	if len(all) == 0 {
-		return node{}, noCluster{s.layout}
+		return Node{}, noCluster{s.layout}
 	}
 	for _, n := range all {
-		if n.number == number {
+		if n.Number == number {
 			return n, nil
 		}
 	}
-	return node{}, fmt.Errorf("%w: there is no node %d; `%s` shows them", cluster.ErrNotFound, number, s.layout.command("node list"))
+	return Node{}, fmt.Errorf("%w: there is no node %d; `%s` shows them", cluster.ErrNotFound, number, s.layout.command("node list"))
 }
 
 // wantNodes makes the directories of nodes until there are as many as wanted; those that are there
 // stay.
-func (s *Setup) wantNodes() ([]node, error) {
+func (s *Setup) wantNodes() ([]Node, error) {
 	have, err := s.nodes()
 	if err != nil {
 		return nil, err
 	}
 	wanted := max(s.config.Nodes, s.config.Controllers, 1)
 	if s.config.Nodes > 0 && s.config.Nodes < len(have) {
-		return nil, fmt.Errorf("%w: there are %d nodes already; `%s` removes one", cluster.ErrConflict, len(have), s.layout.command("node remove %d", have[len(have)-1].number))
+		return nil, fmt.Errorf("%w: there are %d nodes already; `%s` removes one", cluster.ErrConflict, len(have), s.layout.command("node remove %d", have[len(have)-1].Number))
 	}
 	for len(have) < wanted {
-		have = append(have, node{s.layout, freeNumber(have)})
+		have = append(have, Node{s.layout, freeNumber(have)})
 	}
 	for _, n := range have {
-		for _, directory := range []string{n.home(), n.directory(), n.files().pki()} {
+		for _, directory := range []string{n.home(), n.Directory(), n.Files().PKI()} {
 			if err := os.MkdirAll(directory, 0o700); err != nil {
-				return nil, fmt.Errorf("make the directory of node %d: %w", n.number, err)
+				return nil, fmt.Errorf("make the directory of node %d: %w", n.Number, err)
 			}
 		}
 	}
-	slices.SortFunc(have, func(a, b node) int { return a.number - b.number })
+	slices.SortFunc(have, func(a, b Node) int { return a.Number - b.Number })
 	return have, nil
 }
 
 // freeNumber is the lowest number that no node has.
-func freeNumber(have []node) int {
+func freeNumber(have []Node) int {
 	for number := 1; ; number++ {
-		if !slices.ContainsFunc(have, func(n node) bool { return n.number == number }) {
+		if !slices.ContainsFunc(have, func(n Node) bool { return n.Number == number }) {
 			return number
 		}
 	}
 }
 
 // daemons are those that should run for a node.
-func (n node) daemons() (wanted []supervise.Daemon, err error) {
+func (n Node) daemons() (wanted []supervise.Daemon, err error) {
 	if !n.member().Joined() {
 		return nil, nil
 	}
-	all, err := n.member().Daemons(n.layout.program("ciao"))
+	all, err := n.member().Daemons(n.Layout.program("ciao"))
 	for _, d := range all {
 		switch d.Name {
 		case "scheduler":
@@ -193,12 +193,12 @@ func (n node) daemons() (wanted []supervise.Daemon, err error) {
 		case "controller":
 			d.Name, d.After = n.named(d.Name), []string{n.named("scheduler")}
 		case "launcher":
-			d.Name, d.Summary, d.After = n.daemon(), "node "+strconv.Itoa(n.number), []string{"scheduler", "dhcp"}
-			if n.layout.ceph().Created() {
-				d.Command, d.After = n.inGroup(d.Command), append(d.After, "ceph-osd")
+			d.Name, d.Summary, d.After = n.daemon(), "node "+strconv.Itoa(n.Number), []string{"scheduler", "dhcp"}
+			if n.Layout.Ceph().Created() {
+				d.Command, d.After = n.InGroup(d.Command), append(d.After, "ceph-osd")
 			}
 		case "web":
-			if n != n.layout.webNode() {
+			if n != n.Layout.webNode() {
 				continue
 			}
 		}

@@ -114,7 +114,7 @@ func (c *commands) onNode(name, usage string, do func(*Setup, context.Context, i
 			}
 			return c.asRoot(func(run *cli.Context, s *Setup) error {
 				err := do(s, run.Context, number)
-				if err == nil && (node{s.layout, number}).fault() != "" {
+				if err == nil && (Node{s.layout, number}).fault() != "" {
 					s.progress.say("Node %d %s; `%s` undoes it.", number, after, s.layout.command("node heal %d", number))
 				} else if err == nil {
 					s.progress.say("Node %d %s.", number, after)
@@ -128,7 +128,7 @@ func (c *commands) onNode(name, usage string, do func(*Setup, context.Context, i
 func (s *Setup) nodeNumbers(context.Context) (numbers []string, err error) {
 	nodes, err := s.nodes()
 	for _, n := range nodes {
-		numbers = append(numbers, strconv.Itoa(n.number))
+		numbers = append(numbers, strconv.Itoa(n.Number))
 	}
 	return numbers, err
 }
@@ -148,15 +148,15 @@ func (s *Setup) Nodes(ctx context.Context) ([]NodeStatus, error) {
 	}
 	list := make([]NodeStatus, len(all))
 	for i, n := range all {
-		id, err := n.id()
+		id, err := n.ID()
 		if err != nil {
 			return nil, err
 		}
-		hostname, err := n.hostname()
+		hostname, err := n.Hostname()
 		if err != nil {
 			return nil, err
 		}
-		list[i] = NodeStatus{Number: n.number, Hostname: hostname, ID: id, Daemon: n.daemon(), Fault: n.fault(), State: stateText(known[id].State)}
+		list[i] = NodeStatus{Number: n.Number, Hostname: hostname, ID: id, Daemon: n.daemon(), Fault: n.fault(), State: stateText(known[id].State)}
 	}
 	return list, nil
 }
@@ -176,8 +176,8 @@ func (s *Setup) AddNode(ctx context.Context) (number int, err error) {
 		return 0, noCluster{s.layout}
 	}
 	number, s.config.Nodes = freeNumber(before), len(before)+1
-	if s.config.Nodes > maxNodes {
-		return 0, terminal.Usage("there are %d nodes, which is the limit for one machine; remove one with `%s`", maxNodes, s.layout.command("node remove %d", maxNodes))
+	if s.config.Nodes > MaxNodes {
+		return 0, terminal.Usage("there are %d nodes, which is the limit for one machine; remove one with `%s`", MaxNodes, s.layout.command("node remove %d", MaxNodes))
 	}
 	if err := s.keepSettings(); err != nil {
 		return 0, err

@@ -40,11 +40,11 @@ const (
 	partitionedBoth fault = "partitioned from the cluster and Ceph"
 )
 
-func (n node) faultFile() string { return filepath.Join(n.home(), "fault") }
+func (n Node) faultFile() string { return filepath.Join(n.home(), "fault") }
 
 // fault returns the node's fault, or "" for a healthy one. Break records it before it acts, and
 // Heal forgets it after it has acted.
-func (n node) fault() fault {
+func (n Node) fault() fault {
 	text, err := os.ReadFile(n.faultFile())
 	if err != nil {
 		return ""
@@ -68,7 +68,7 @@ func (s *Setup) Break(ctx context.Context, number int, wanted fault) error {
 	if id == "" {
 		return fmt.Errorf("%w: node %d has not joined yet; `%s` completes it", cluster.ErrConflict, number, s.layout.command("setup"))
 	}
-	if (wanted == partitionedCeph || wanted == partitionedBoth) && !s.layout.ceph().Created() {
+	if (wanted == partitionedCeph || wanted == partitionedBoth) && !s.layout.Ceph().Created() {
 		return fmt.Errorf("%w: this cluster has no Ceph of its own; `%s` starts one", cluster.ErrConflict, s.layout.command("setup --ceph"))
 	}
 	if err := replaceFile(n.faultFile(), []byte(wanted+"\n"), 0o644); err != nil {
@@ -124,8 +124,8 @@ func (s *Setup) healAll(ctx context.Context) error {
 
 // healNode undoes all faults, because a killed command may have left several. The launcher of a
 // stopped node starts with the daemons.
-func (s *Setup) healNode(ctx context.Context, n node) error {
-	id, err := n.id()
+func (s *Setup) healNode(ctx context.Context, n Node) error {
+	id, err := n.ID()
 	if err != nil {
 		return err
 	}
@@ -135,14 +135,14 @@ func (s *Setup) healNode(ctx context.Context, n node) error {
 		err = os.RemoveAll(n.faultFile())
 	}
 	if err != nil {
-		return fmt.Errorf("heal node %d: %w", n.number, err)
+		return fmt.Errorf("heal node %d: %w", n.Number, err)
 	}
 	return nil
 }
 
 // stopNode disconnects the node first, because a machine that loses its power says no goodbye. Its
 // mappers die before its instances, so that nothing is flushed to Ceph.
-func (s *Setup) stopNode(ctx context.Context, n node, id string) error {
+func (s *Setup) stopNode(ctx context.Context, n Node, id string) error {
 	if err := errors.Join(partition(ctx, id), s.remains(id, n).SignalMappers(unix.SIGKILL)); err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (s *Setup) stopNode(ctx context.Context, n node, id string) error {
 
 // haltNode ends everything of a node that is marked as stopped. Its network and processes go, as
 // they would with the machine's memory. Its containers are killed, and keep their files.
-func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
+func (s *Setup) haltNode(ctx context.Context, n Node, id string) error {
 	if err := s.startDaemons(ctx); err != nil { // all but this one
 		return err
 	}
@@ -163,7 +163,7 @@ func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 	if err := errors.Join(s.remains(id, n).SignalMappers(unix.SIGKILL), n.joinCeph()); err != nil {
 		return err
 	}
-	if err := launcher.SimulateReboot(n.directory()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := launcher.SimulateReboot(n.Directory()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	remains := s.remains(id, n)
@@ -180,7 +180,7 @@ func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 // freezeNode cuts the node off first, because its kernel runs on and would answer. The launcher
 // stops before the rest, which it would report. The mappers stop last, because a container that
 // waits for I/O cannot be paused.
-func (s *Setup) freezeNode(ctx context.Context, n node, id string) error {
+func (s *Setup) freezeNode(ctx context.Context, n Node, id string) error {
 	return errors.Join(
 		partition(ctx, id),
 		s.signalNode(ctx, n, id, unix.SIGSTOP),
@@ -207,7 +207,7 @@ func (s *Setup) signalDaemons(ctx context.Context, names []string, number unix.S
 }
 
 // signalNode signals the node's daemons, its processes and everything in its CNCIs.
-func (s *Setup) signalNode(ctx context.Context, n node, id string, number unix.Signal) error {
+func (s *Setup) signalNode(ctx context.Context, n Node, id string, number unix.Signal) error {
 	problems := []error{s.signalDaemons(ctx, n.failing(), number)}
 	problems = append(problems, s.remains(id, n).Carriers(func(c install.Carriers) error { return c.Signal(number) }))
 	spaces := spacesOf(id)

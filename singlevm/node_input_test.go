@@ -92,12 +92,12 @@ func TestNodesRefuse(t *testing.T) {
 		{"remove of node 1", 3, remove(1, false), nil, []string{"singlevm cleanup", "singlevm node stop 1"}},
 		{"remove of node 1 by force", 3, remove(1, true), nil, []string{"singlevm cleanup", "singlevm node stop 1"}},
 		{"remove of a stopped node", 3, remove(2, false), cluster.ErrConflict, []string{"stopped", "singlevm node heal 2", "singlevm node remove 2 --force"}},
-		{"a 17th node", maxNodes, add, nil, []string{"16 nodes", "singlevm node remove"}},
+		{"a 17th node", MaxNodes, add, nil, []string{"16 nodes", "singlevm node remove"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := layout{filepath.Join(t.TempDir(), "cluster")}
+			l := Layout{filepath.Join(t.TempDir(), "cluster")}
 			makeNodes(t, l, c.nodes)
-			s, err := New(Config{Directory: l.root, Programs: t.TempDir()})
+			s, err := New(Config{Directory: l.Root, Programs: t.TempDir()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -110,7 +110,7 @@ func TestNodesRefuse(t *testing.T) {
 					t.Errorf("it says nothing of %q: %v", word, err)
 				}
 			}
-			if c.nodes == 0 && exists(l.root) {
+			if c.nodes == 0 && exists(l.Root) {
 				t.Error("it made the directory of a cluster")
 			}
 			have, err := s.nodes()
@@ -118,8 +118,8 @@ func TestNodesRefuse(t *testing.T) {
 				t.Errorf("%d nodes became %v, %v", c.nodes, have, err)
 			}
 			for _, n := range have {
-				if want := map[int]fault{2: stopped}[n.number]; n.fault() != want {
-					t.Errorf("the fault of node %d is %q, want %q", n.number, n.fault(), want)
+				if want := map[int]fault{2: stopped}[n.Number]; n.fault() != want {
+					t.Errorf("the fault of node %d is %q, want %q", n.Number, n.fault(), want)
 				}
 			}
 		})
@@ -127,10 +127,10 @@ func TestNodesRefuse(t *testing.T) {
 }
 
 // makeNodes makes the directories of so many nodes, of which the second is stopped.
-func makeNodes(t *testing.T, l layout, count int) {
+func makeNodes(t *testing.T, l Layout, count int) {
 	t.Helper()
 	for number := 1; number <= count; number++ {
-		n := node{l, number}
+		n := Node{l, number}
 		err := os.MkdirAll(filepath.Join(l.nodes(), strconv.Itoa(number)), 0o700)
 		if err == nil && number == 2 {
 			err = replaceFile(n.faultFile(), []byte(stopped+"\n"), 0o644)

@@ -20,7 +20,7 @@ func (s *Setup) joinNodes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if nodes = slices.DeleteFunc(nodes, func(n node) bool { return n.member().Joined() }); len(nodes) == 0 {
+	if nodes = slices.DeleteFunc(nodes, func(n Node) bool { return n.member().Joined() }); len(nodes) == 0 {
 		return s.waitReady(ctx, upLimit)
 	}
 	operator, err := s.layout.operator()
@@ -39,7 +39,7 @@ func (s *Setup) joinNodes(ctx context.Context) error {
 		return err
 	}
 	for _, n := range nodes {
-		err = errors.Join(err, cluster.Wrap(n.enroll(ctx, token.Token), "node %d", n.number))
+		err = errors.Join(err, cluster.Wrap(n.enroll(ctx, token.Token), "node %d", n.Number))
 	}
 	if err := errors.Join(err, operator.DeleteToken(ctx, token.ID), s.startDaemons(ctx)); err != nil {
 		return err
@@ -49,17 +49,17 @@ func (s *Setup) joinNodes(ctx context.Context) error {
 
 // enroll gets a node its certificates. It replaces a former node of its number that the cluster
 // still knows, as after a restored backup.
-func (n node) enroll(ctx context.Context, text string) error {
+func (n Node) enroll(ctx context.Context, text string) error {
 	token, err := cluster.ParseJoinToken(text)
 	if err != nil {
 		return err
 	}
-	name, err := n.hostname()
+	name, err := n.Hostname()
 	if err != nil {
 		return err
 	}
 	var membership *install.Membership
-	for _, address := range n.layout.addresses(config.APIPort) {
+	for _, address := range n.Layout.addresses(config.APIPort) {
 		membership, err = install.Enroll(ctx, install.Enrollment{Address: address, Token: token, Name: name, Replace: true, PKI: n.member().PKI()})
 		if !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrTimeout) {
 			break
@@ -69,8 +69,8 @@ func (n node) enroll(ctx context.Context, text string) error {
 		return err
 	}
 	settings, err := config.Load(n.member().ClusterFile())
-	if err == nil && len(n.layout.controllers()) > 1 {
-		err = directory.Save(settings, n.layout.addresses(config.APIPort), n.layout.addresses(config.SSNTPPort))
+	if err == nil && len(n.Layout.controllers()) > 1 {
+		err = directory.Save(settings, n.Layout.addresses(config.APIPort), n.Layout.addresses(config.SSNTPPort))
 	}
 	if err != nil {
 		return err

@@ -48,7 +48,7 @@ func (s *Setup) RemoveNode(ctx context.Context, number int, force bool) error {
 
 // endNode ends everything that runs for a node, by haltNode or stopNode, and removes its containers
 // and networks.
-func (s *Setup) endNode(ctx context.Context, n node, id string, how func(context.Context, node, string) error) error {
+func (s *Setup) endNode(ctx context.Context, n Node, id string, how func(context.Context, Node, string) error) error {
 	if err := replaceFile(n.faultFile(), []byte(stopped+"\n"), 0o644); err != nil {
 		return err
 	}

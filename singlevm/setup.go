@@ -56,7 +56,7 @@ type Config struct {
 // Setup is the harness of one cluster.
 type Setup struct {
 	config     Config
-	layout     layout
+	layout     Layout
 	progress   *progress
 	engine     *client.Client
 	supervisor supervise.Supervisor
@@ -84,7 +84,7 @@ func New(config Config) (*Setup, error) {
 	if !(config.TimeScale >= 1 && config.TimeScale <= 100) {
 		return nil, fmt.Errorf("%w: --time-scale must be from 1 to 100, it is %g", cluster.ErrInvalid, config.TimeScale)
 	}
-	if config.Nodes < 0 || config.Nodes > maxNodes {
+	if config.Nodes < 0 || config.Nodes > MaxNodes {
 		return nil, badNodes(config.Nodes)
 	}
 	if !slices.Contains([]int{0, 1, 3, 5}, config.Controllers) {
@@ -110,12 +110,12 @@ func New(config Config) (*Setup, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: the address of the Docker Engine, which DOCKER_HOST gives: %w", cluster.ErrInvalid, err)
 	}
-	l := layout{config.Directory}
+	l := Layout{config.Directory}
 	return &Setup{
 		config: config, layout: l, progress: newProgress(config.Progress), engine: engine, disks: map[string]string{},
 		supervisor: supervise.New(supervise.Config{
-			Cluster: ClusterName, Directory: l.daemons(), Program: l.program("singlevm"),
-			Arguments: []string{"supervise", "--directory", l.root},
+			Cluster: ClusterName, Directory: l.Daemons(), Program: l.program("singlevm"),
+			Arguments: []string{"supervise", "--directory", l.Root},
 		}),
 		firewall: gatewayFirewall(l),
 	}, nil
@@ -157,14 +157,14 @@ func (s *Setup) bringUp(ctx context.Context) error {
 	if source := s.staleSource(); source != "" {
 		s.progress.say("! %s is newer than the programs: run `make build`, and repeat this command", source)
 	}
-	images := []step{{"image " + tinyImage, s.makeTiny}}
+	images := []step{{"image " + TinyImage, s.makeTiny}}
 	if s.config.Full {
-		images = append(images, step{"image " + debianImage, s.makeDebian})
+		images = append(images, step{"image " + debianImage, s.MakeDebian})
 	}
 	err = s.steps(ctx, slices.Concat(s.cephStep("Ceph: a monitor and an OSD", s.createCeph), []step{
 		{"certificates and the cluster file", s.makeFiles},
-		{"underlay: bridge " + underlayBridge + ", " + underlayHost + " " + hostAddress, s.makeUnderlay},
-		{"image " + busyboxImage, s.makeImage},
+		{"underlay: bridge " + UnderlayBridge + ", " + underlayHost + " " + HostAddress, s.makeUnderlay},
+		{"image " + BusyboxImage, s.makeImage},
 	}, images, []step{
 		{"no simulated faults on the nodes", s.healAll},
 		{"daemons: gateway, dhcp, scheduler, controller, launchers", s.startDaemons},
@@ -205,14 +205,14 @@ func (s *Setup) preflight(ctx context.Context) error {
 
 // lock lets one setup or cleanup work at a time.
 func (s *Setup) lock(ctx context.Context) (unlock func(), err error) {
-	if err := os.MkdirAll(s.layout.root, 0o755); err != nil {
-		return nil, fmt.Errorf("make %s: %w", s.layout.root, err)
+	if err := os.MkdirAll(s.layout.Root, 0o755); err != nil {
+		return nil, fmt.Errorf("make %s: %w", s.layout.Root, err)
 	}
 	lock := flock.New(s.layout.lock())
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if locked, err := lock.TryLockContext(ctx, 50*time.Millisecond); err != nil || !locked {
-		return nil, fmt.Errorf("%w: another singlevm is using %s; wait for it", cluster.ErrConflict, s.layout.root)
+		return nil, fmt.Errorf("%w: another singlevm is using %s; wait for it", cluster.ErrConflict, s.layout.Root)
 	}
 	return func() { _ = lock.Unlock() }, nil // the lock goes with the process in any case
 }
@@ -239,11 +239,11 @@ func (s *Setup) daemons() ([]supervise.Daemon, error) {
 		dnsmasq = "/usr/sbin/dnsmasq"
 	}
 	daemons := []supervise.Daemon{
-		{Name: "gateway", Summary: "the underlay's egress", Command: []string{s.layout.program("singlevm"), "gateway", "--directory", s.layout.root}},
+		{Name: "gateway", Summary: "the underlay's egress", Command: []string{s.layout.program("singlevm"), "gateway", "--directory", s.layout.Root}},
 		{Name: "dhcp", Summary: "the underlay's DHCP and DNS", Command: append([]string{dnsmasq}, s.dhcpArguments()...), After: []string{"gateway"}},
 	}
 	if exists(s.layout.ingressFile()) {
-		command := []string{s.layout.program("singlevm"), "forward", "--directory", s.layout.root}
+		command := []string{s.layout.program("singlevm"), "forward", "--directory", s.layout.Root}
 		daemons = append(daemons, supervise.Daemon{Name: ingressDaemon, Summary: "the ingress on localhost", Command: command})
 	}
 	for i := range daemons {
@@ -273,7 +273,7 @@ func (s *Setup) waitReady(ctx context.Context, limit time.Duration) error {
 	nodes, err := s.nodes()
 	for _, n := range nodes {
 		if _, err := n.member().Await(waiting); err != nil {
-			return s.notUp(ctx, fmt.Errorf("node %d: %w", n.number, err))
+			return s.notUp(ctx, fmt.Errorf("node %d: %w", n.Number, err))
 		}
 	}
 	return err
@@ -281,7 +281,7 @@ func (s *Setup) waitReady(ctx context.Context, limit time.Duration) error {
 
 // Wait returns when a cluster that is starting, as after a boot, can run instances.
 func (s *Setup) Wait(ctx context.Context) error {
-	if !exists(s.layout.clusterFile()) {
+	if !exists(s.layout.ClusterFile()) {
 		return noCluster{s.layout}
 	}
 	if daemons, err := s.Status(ctx); err == nil && allDown(daemons) && !supervise.SystemdRuns() {
@@ -328,7 +328,7 @@ func (s *Setup) scaled(d time.Duration) time.Duration {
 
 // Supervise is the process that keeps the daemons running where systemd does not.
 func (s *Setup) Supervise(ctx context.Context, log *slog.Logger) error {
-	return supervise.Serve(ctx, supervise.Config{Cluster: ClusterName, Directory: s.layout.daemons()}, log)
+	return supervise.Serve(ctx, supervise.Config{Cluster: ClusterName, Directory: s.layout.Daemons()}, log)
 }
 
 // replaceFile writes a file so that a reader sees the old one or the new one.

@@ -22,7 +22,7 @@ func (c *commands) setup() *cli.Command {
 		Name: "setup", Usage: "Start or update the cluster; daemons restart if their binary has changed",
 		UsageText: "  singlevm setup --nodes 3",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "nodes", Destination: &c.config.Nodes, Usage: fmt.Sprintf("`NUMBER` of nodes, at most %d (default: the current number, or 1)", maxNodes)},
+			&cli.IntFlag{Name: "nodes", Destination: &c.config.Nodes, Usage: fmt.Sprintf("`NUMBER` of nodes, at most %d (default: the current number, or 1)", MaxNodes)},
 			&cli.IntFlag{Name: "controllers", Destination: &c.config.Controllers, Usage: "`NUMBER` of nodes that run a controller: 1, 3 or 5"},
 			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with image and workload " + debianImage + "; the first build takes minutes"},
 			&cli.BoolFlag{Name: "ingress", Usage: "serve routes such as shop.localhost, on ports 80 and 443 of localhost"},

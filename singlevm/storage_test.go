@@ -12,7 +12,7 @@ import (
 // TestStorageIsKept checks that setup remembers the storage of the last setup, and that refused
 // values change nothing.
 func TestStorageIsKept(t *testing.T) {
-	l := layout{t.TempDir()}
+	l := Layout{t.TempDir()}
 	part := filepath.Join(t.TempDir(), "part")
 	for _, step := range []struct {
 		file, text, kept string

@@ -21,8 +21,8 @@ import (
 // Tenants that setup makes: two, so that isolation can be seen.
 var tenantNames = []string{"blue", "green"}
 
-// operatorName is the user that acts for all.
-const operatorName = "admin"
+// OperatorName is the user that acts for all.
+const OperatorName = "admin"
 
 // tenantIDs returns the tenants' ids by name. They never change, because certificates carry them.
 func (s *Setup) tenantIDs() (map[string]string, error) {
@@ -54,7 +54,7 @@ func (s *Setup) makeTenants(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	operator, err := client.New(s.layout.client(operatorName))
+	operator, err := client.New(s.layout.Client(OperatorName))
 	if err != nil {
 		return err
 	}
@@ -65,9 +65,9 @@ func (s *Setup) makeTenants(ctx context.Context) error {
 		}
 	}
 	for name, disk := range s.disks {
-		replaced, err := s.layout.upload(ctx, operator, name, disk)
+		replaced, err := s.layout.Upload(ctx, operator, name, disk)
 		if err == nil {
-			err = dropFormer(ctx, operator, name)
+			err = DropFormer(ctx, operator, name)
 		}
 		if err != nil {
 			return err
@@ -120,7 +120,7 @@ func builtInWorkloads() (all []config.Workload, err error) {
 	return all, nil
 }
 
-// client says how a user reaches the cluster.
-func (l layout) client(user string) client.Config {
-	return client.Config{Controller: l.apis(), Certificate: l.user(user), CA: l.userCA()}
+// Client says how a user reaches the cluster.
+func (l Layout) Client(user string) client.Config {
+	return client.Config{Controller: l.apis(), Certificate: l.User(user), CA: l.UserCA()}
 }

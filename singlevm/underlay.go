@@ -20,8 +20,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// busyboxImage is the image of the workloads that come with the program.
-const busyboxImage = "ciao-busybox:local"
+// BusyboxImage is the image of the workloads that come with the program.
+const BusyboxImage = "ciao-busybox:local"
 
 // mark is the alias of links that are ours.
 func mark(kind string) string { return "ciao/" + ClusterName + "/" + kind }
@@ -32,7 +32,7 @@ func (s *Setup) makeUnderlay(context.Context) error {
 	if err := addUnreachable(); err != nil {
 		return err
 	}
-	bridge, err := ensureLink(underlayBridge, mark("underlay"), func(name string) netlink.Link {
+	bridge, err := ensureLink(UnderlayBridge, mark("underlay"), func(name string) netlink.Link {
 		return &netlink.Bridge{LinkAttrs: attributes(name)}
 	})
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Setup) makeUnderlay(context.Context) error {
 		err = netlink.LinkSetMaster(carrier, bridge)
 	}
 	if err != nil {
-		return fmt.Errorf("give %s a port: %w", underlayBridge, err)
+		return fmt.Errorf("give %s a port: %w", UnderlayBridge, err)
 	}
 	host, err := ensureLink(underlayHost, mark("host"), func(name string) netlink.Link {
 		own := attributes(name)
@@ -59,7 +59,7 @@ func (s *Setup) makeUnderlay(context.Context) error {
 	if err != nil {
 		return err
 	}
-	address, err := netlink.ParseAddr(hostAddress + "/24")
+	address, err := netlink.ParseAddr(HostAddress + "/24")
 	if err != nil {
 		return fmt.Errorf("the host's address: %w", err)
 	}
@@ -161,7 +161,7 @@ func notOurs(name string) error {
 // removeUnderlay removes the bridge, all links on it, and the unreachable routes.
 func (s *Setup) removeUnderlay(context.Context) error {
 	var problems []error
-	for _, ours := range []struct{ name, alias string }{{underlayHost, mark("host")}, {underlayCarrier, mark("carrier")}, {underlayBridge, mark("underlay")}} {
+	for _, ours := range []struct{ name, alias string }{{underlayHost, mark("host")}, {underlayCarrier, mark("carrier")}, {UnderlayBridge, mark("underlay")}} {
 		problems = append(problems, removeLink(unfinished(ours.name)))
 		if link, err := netlink.LinkByName(ours.name); err == nil && link.Attrs().Alias == ours.alias {
 			problems = append(problems, removeLink(ours.name))
@@ -191,7 +191,7 @@ func (s *Setup) makeImage(ctx context.Context) error {
 	if err := replaceFile(s.layout.importing(), nil, 0o600); err != nil {
 		return err
 	}
-	if err := localimage.Busybox(ctx, s.engine, busyboxImage); err != nil {
+	if err := localimage.Busybox(ctx, s.engine, BusyboxImage); err != nil {
 		return err
 	}
 	return os.Remove(s.layout.importing())
@@ -205,9 +205,9 @@ const importPatience = 3 * time.Second
 func (s *Setup) removeImage(ctx context.Context) error {
 	patience := time.Now().Add(importPatience)
 	for {
-		_, err := s.engine.ImageRemove(ctx, busyboxImage, image.RemoveOptions{Force: true})
+		_, err := s.engine.ImageRemove(ctx, BusyboxImage, image.RemoveOptions{Force: true})
 		if err != nil && !errdefs.IsNotFound(err) {
-			return fmt.Errorf("remove the image %s: %w", busyboxImage, err)
+			return fmt.Errorf("remove the image %s: %w", BusyboxImage, err)
 		}
 		if err == nil || !exists(s.layout.importing()) || time.Now().After(patience) {
 			return nil

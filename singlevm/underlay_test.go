@@ -18,7 +18,7 @@ import (
 func TestGatewayIgnoresItsOwnChanges(t *testing.T) {
 	require.Root(t)
 	require.Command(t, "nft", "iptables")
-	s := &Setup{layout: layout{t.TempDir()}}
+	s := &Setup{layout: Layout{t.TempDir()}}
 	s.firewall = gatewayFirewall(s.layout)
 	networktest.NewSpace(t).Do(func() error {
 		repair := func() error { return errors.Join(s.makeUnderlay(t.Context()), s.firewall.Apply(t.Context())) }
@@ -50,7 +50,7 @@ func TestUnderlayIsUnreachableWhileItIsDown(t *testing.T) {
 	require.Root(t)
 	require.Command(t, "ip")
 	s, space := &Setup{}, networktest.NewSpace(t)
-	addresses := []string{hostAddress, leaseFirst}
+	addresses := []string{HostAddress, leaseFirst}
 	space.IP("link add out up type veth peer name end")
 	space.IP("link set end up")
 	space.IP("route add default dev out")

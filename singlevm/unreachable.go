@@ -101,6 +101,6 @@ func (s *Setup) removeDaemons(ctx context.Context) (err error) {
 		err = errors.Join(os.RemoveAll(bootUnitLink), os.RemoveAll(bootUnit))
 	}
 	// The mappers end with the daemons, and volumes in the Ceph of --storage outlive the cluster.
-	flush := func(id string, n node) error { return s.remains(id, n).FlushVolumes(ctx) }
+	flush := func(id string, n Node) error { return s.remains(id, n).FlushVolumes(ctx) }
 	return errors.Join(err, s.eachNode(flush), s.supervisor.Remove(ctx))
 }

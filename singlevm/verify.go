@@ -31,15 +31,15 @@ const selection = "^(smoke/Nodes|instance/StopStart|volume/Data|network/Outside|
 // what a killed one left.
 const verifyRun = bat.Prefix + "verify"
 
-// busyboxWorkload is the public workload whose image the tests use.
-const busyboxWorkload = "busybox"
+// BusyboxWorkload is the public workload whose image the tests use.
+const BusyboxWorkload = "busybox"
 
 var debianGuest = batnetwork.Guest{Workload: debianImage, User: "ciao", Boot: 15 * time.Minute}
 
 // Verify proves that the cluster works, by a selection of bat's tests and by checks of the host,
 // which run at the same time. They work in tenants of their own, which are always removed.
 func (s *Setup) Verify(ctx context.Context) error {
-	if set, err := config.Load(s.layout.clusterFile()); err == nil {
+	if set, err := config.Load(s.layout.ClusterFile()); err == nil {
 		s.config.TimeScale = max(s.config.TimeScale, set.TimeScale)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.scaled(verifyTimeout))
@@ -73,9 +73,9 @@ func (s *Setup) Verify(ctx context.Context) error {
 
 // provided fails if a user has deleted what setup made for the tests.
 func (s *Setup) provided(ctx context.Context, operator *client.Client) error {
-	_, err := operator.Workload(ctx, busyboxWorkload)
+	_, err := operator.Workload(ctx, BusyboxWorkload)
 	if err == nil {
-		_, err = operator.Pool(ctx, poolName)
+		_, err = operator.Pool(ctx, PoolName)
 	}
 	if errors.Is(err, cluster.ErrNotFound) {
 		err = fmt.Errorf("%w; `%s` recreates it", err, s.layout.command("setup"))
@@ -103,7 +103,7 @@ func (s *Setup) guest(ctx context.Context, operator *client.Client) (batnetwork.
 
 // runTests runs the selection, and returns the first failure.
 func (s *Setup) runTests(ctx context.Context, suites []bat.Suite) error {
-	access, err := bat.SinglevmAccess(s.layout.root)
+	access, err := bat.SinglevmAccess(s.layout.Root)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (s *Setup) report(o bat.Outcome) error {
 // testFailure keeps the class of the error behind a failed test, which decides the exit code.
 type testFailure struct {
 	bat.Outcome
-	layout layout
+	layout Layout
 }
 
 func (f testFailure) Error() string {

@@ -66,7 +66,7 @@ func (f cnciFaults) detachFails(ctx context.Context) {
 		f.t.Fatalf("the CNCI is on node %s, which is not on this machine", one.Node)
 	}
 	// If the test ends early, it is removed with the CNCI.
-	obstacle := filepath.Join(launcher.InstancesDirectory(n.directory()), one.ID, "concentrator", cnci.NextStateFile)
+	obstacle := filepath.Join(launcher.InstancesDirectory(n.Directory()), one.ID, "concentrator", cnci.NextStateFile)
 	f.t.Poll(ctx, recoveryLimit, "a directory takes the place of the agent's next state file", func(context.Context) (bool, string) {
 		err := os.Mkdir(obstacle, 0o700) // fails while the agent writes
 		return err == nil, fmt.Sprint(err)

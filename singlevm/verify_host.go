@@ -85,7 +85,7 @@ func (h *hostChecks) isClosed(ctx context.Context, t *bat.T, mixed *batnetwork.M
 	}
 	var steps []bat.Step
 	for _, port := range []int{config.APIPort, config.SSNTPPort} {
-		steps = append(steps, bat.Refused(fmt.Sprintf("port %d of the host is closed", port), fmt.Sprintf("nc -w 1 %s %d", hostAddress, port)))
+		steps = append(steps, bat.Refused(fmt.Sprintf("port %d of the host is closed", port), fmt.Sprintf("nc -w 1 %s %d", HostAddress, port)))
 	}
 	addresses := slices.Clone(h.addresses)
 	for _, node := range t.Nodes(ctx, "") {
@@ -97,8 +97,8 @@ func (h *hostChecks) isClosed(ctx context.Context, t *bat.T, mixed *batnetwork.M
 	t.Together(
 		func() { mixed.Blue.Inside(ctx, mixed.Containers[1], steps...) },
 		func() {
-			mixed.Blue.Inside(ctx, mixed.Processes[0], silent(hostAddress),
-				bat.Refused("the cluster's directory is hidden", "test -e "+terminal.Quote(h.setup.layout.root)))
+			mixed.Blue.Inside(ctx, mixed.Processes[0], silent(HostAddress),
+				bat.Refused("the cluster's directory is hidden", "test -e "+terminal.Quote(h.setup.layout.Root)))
 		})
 }
 
@@ -120,7 +120,7 @@ func machineAddresses() (own []netip.Addr, err error) {
 func (h *hostChecks) nothingLeft(ctx context.Context, t *bat.T) {
 	t.OrphanedCNCIsGone(ctx)
 	s := h.setup
-	t.Need(s.eachNode(func(id string, n node) error {
+	t.Need(s.eachNode(func(id string, n Node) error {
 		for _, instance := range h.deleted {
 			if _, err := s.engine.ContainerInspect(ctx, container.Name(id, instance.ID)); err == nil {
 				t.Errorf("the engine still has the container of %s", instance.Name)
@@ -131,7 +131,7 @@ func (h *hostChecks) nothingLeft(ctx context.Context, t *bat.T) {
 		return s.remains(id, n).Carriers(func(c install.Carriers) error {
 			for _, instance := range h.deleted {
 				if c.Trace(instance.ID) {
-					t.Errorf("node %d still has a trace of %s", n.number, instance.Name)
+					t.Errorf("node %d still has a trace of %s", n.Number, instance.Name)
 				}
 			}
 			return nil

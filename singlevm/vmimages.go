@@ -17,24 +17,24 @@ import (
 
 // The images of the virtual machines that setup provides. It makes the second one only with --full.
 const (
-	tinyImage   = "tiny"
+	TinyImage   = "tiny"
 	debianImage = "debian-12"
 )
 
 // makeTiny makes the image tiny from Debian packages and keeps it in root's cache. If that
 // fails, the cluster does without.
 func (s *Setup) makeTiny(ctx context.Context) error {
-	err := s.makeDisk(ctx, tinyImage, func(store *image.Store, report image.Report) (image.Image, error) { return store.Tiny(ctx, report) })
+	err := s.makeDisk(ctx, TinyImage, func(store *image.Store, report image.Report) (image.Image, error) { return store.Tiny(ctx, report) })
 	if err != nil && ctx.Err() == nil {
-		s.progress.say("! no virtual machines of image %s: %s%s", tinyImage, err, imageAdvice())
+		s.progress.say("! no virtual machines of image %s: %s%s", TinyImage, err, imageAdvice())
 		return errLeftOut
 	}
 	return err
 }
 
-// makeDebian makes the image debian-12 as ccloudvm does, with a boot loader. Its failure is an
+// MakeDebian makes the image debian-12 as ccloudvm does, with a boot loader. Its failure is an
 // error, because the user asked for the image.
-func (s *Setup) makeDebian(ctx context.Context) error {
+func (s *Setup) MakeDebian(ctx context.Context) error {
 	recipe := image.Recipe{Suite: "bookworm", Packages: []string{"iputils-ping"}, Boots: true}
 	err := s.makeDisk(ctx, debianImage, func(store *image.Store, report image.Report) (image.Image, error) {
 		return store.Build(ctx, recipe, report)
@@ -56,11 +56,11 @@ func (s *Setup) provideDebian(ctx context.Context, operator *client.Client) erro
 	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return err
 	}
-	if err := s.makeDebian(ctx); err != nil {
+	if err := s.MakeDebian(ctx); err != nil {
 		return err
 	}
 	s.progress.say("  uploading the image")
-	if _, err := s.layout.upload(ctx, operator, debianImage, s.disks[debianImage]); err != nil {
+	if _, err := s.layout.Upload(ctx, operator, debianImage, s.disks[debianImage]); err != nil {
 		return err
 	}
 	return s.makeWorkloads(ctx, operator)
@@ -86,9 +86,9 @@ func (s *Setup) makeDisk(ctx context.Context, name string, by func(*image.Store,
 	return err
 }
 
-// upload gives the cluster an image, unless it has it. An image of the same name with other content
+// Upload gives the cluster an image, unless it has it. An image of the same name with other content
 // is renamed. It stays for the instances that started from it, and goes with the last of them.
-func (l layout) upload(ctx context.Context, operator *client.Client, name, disk string) (replaced bool, err error) {
+func (l Layout) Upload(ctx context.Context, operator *client.Client, name, disk string) (replaced bool, err error) {
 	digest, err := l.digest(name, disk)
 	if err != nil {
 		return false, err
@@ -100,11 +100,11 @@ func (l layout) upload(ctx context.Context, operator *client.Client, name, disk 
 	if err != nil {
 		return false, err
 	}
-	next := formerName(name, digest)
+	next := FormerName(name, digest)
 	if err := give(ctx, operator, next, disk, digest); err != nil {
 		return false, err
 	}
-	if _, err := operator.UpdateImage(ctx, next, api.UpdateImage{Name: name, Former: formerName(name, found.Digest)}); err != nil {
+	if _, err := operator.UpdateImage(ctx, next, api.UpdateImage{Name: name, Former: FormerName(name, found.Digest)}); err != nil {
 		return false, fmt.Errorf("replace image %s: %w", name, err)
 	}
 	return true, nil
@@ -137,20 +137,20 @@ func give(ctx context.Context, operator *client.Client, name, disk, digest strin
 	return err
 }
 
-// formerName is the name, made from its content, that an image has before and after it has its own.
-func formerName(name, digest string) string {
+// FormerName is the name, made from its content, that an image has before and after it has its own.
+func FormerName(name, digest string) string {
 	_, hex, _ := strings.Cut(digest, ":")
 	return name + "-" + hex[:min(12, len(hex))]
 }
 
-// dropFormer deletes an image's old contents that no instance uses.
-func dropFormer(ctx context.Context, operator *client.Client, name string) error {
+// DropFormer deletes an image's old contents that no instance uses.
+func DropFormer(ctx context.Context, operator *client.Client, name string) error {
 	all, err := operator.Images(ctx)
 	if err != nil {
 		return err
 	}
 	for _, i := range all {
-		if i.Name != formerName(name, i.Digest) || i.Tenant != "" {
+		if i.Name != FormerName(name, i.Digest) || i.Tenant != "" {
 			continue
 		}
 		if err := operator.DeleteImage(ctx, i.ID); err != nil && !errors.Is(err, cluster.ErrConflict) && !errors.Is(err, cluster.ErrNotFound) {

@@ -26,12 +26,12 @@ func BenchmarkCompose(b *testing.B) {
 	for _, program := range []programs.Program{programs.Nginx, programs.PostgreSQL} {
 		m.run("docker", "load", "-i", programstest.Image(b, program).Archive)
 	}
-	m.run("docker", "build", "-t", "peer-app", "singlevm/testdata/compose/app") // Compose would need buildx
+	m.run("docker", "build", "-t", "peer-app", "singlevm/e2e/testdata/compose/app") // Compose would need buildx
 
 	users := filepath.Join(singlevm.DefaultDirectory, "users")
 	ciao := []string{"sh", "-c", `. "$0" && exec "$@"`, filepath.Join(users, "blue.env"), m.program("ciao"), "compose"}
 	seconds := func(program []string, args ...string) float64 {
-		args = append([]string{"-f", "singlevm/testdata/compose/compose.yaml", "-p", "peer"}, args...)
+		args = append([]string{"-f", "singlevm/e2e/testdata/compose/compose.yaml", "-p", "peer"}, args...)
 		return m.run(program[0], append(program[1:len(program):len(program)], args...)...).Seconds()
 	}
 	b.Cleanup(func() {

@@ -31,7 +31,7 @@ func benchmarkCeph(b *testing.B) {
 	m := newMachine(b)
 	m.run(m.program("singlevm"), "setup", "--ceph", "--nodes", "3")
 	m.run("docker", "load", "-i", programstest.Image(b, programs.PostgreSQL).Archive)
-	m.run("sh", "-ec", `eval "$(bin/singlevm env)"; ciao compose -f singlevm/testdata/database/compose.yaml up -d --wait`)
+	m.run("sh", "-ec", `eval "$(bin/singlevm env)"; ciao compose -f singlevm/e2e/testdata/database/compose.yaml up -d --wait`)
 	tenant := m.operator().ForTenant("blue")
 	d := dataCluster{b, m, tenant}
 	d.initializePgbench(containerOf(d.database()))
