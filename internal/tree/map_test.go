@@ -10,7 +10,7 @@ import (
 
 // subjects are the sections of the package map. Patterns are relative to the folder.
 var subjects = []struct{ title, folder, patterns string }{
-	{"Public packages", "cluster", ". api client/… config/… stream"},
+	{"Shared types, the API client and configuration", "cluster", ". api client/… config/… stream"},
 	{"Command line and deployments", "cluster", "cli/… deploy/…"},
 	{"Web UI", "cluster/web", "…"},
 	{"Controller: core", "cluster/controller", "apiserver leader loop reconciler/… state/… usecase"},

@@ -1,4 +1,4 @@
-// Package leader has the one list of the control loops that the leading controller runs beside its
+// Package leader starts the control loops that the leading controller runs beside its
 // reconciler. The daemon, the simulation and the tests' clusters all start them with [Run].
 package leader
 
