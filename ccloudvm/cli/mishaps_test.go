@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
-	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -46,7 +45,7 @@ func TestDevelopmentVMKeepsWork(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	require.NoError(t, process.Wait(ctx))
-	vmtest.Eventually(t, "the shutdown is recorded", func() bool { return strings.Contains(p.must("ls"), "shut down cleanly") })
+	require.Eventually(t, "the shutdown is recorded", func() bool { return strings.Contains(p.must("ls"), "shut down cleanly") })
 
 	p.must(strings.Fields(advice[1])...)
 	if out := p.must("up") + p.must("status"); !strings.HasPrefix(out, "http://") || remedy.MatchString(out) {

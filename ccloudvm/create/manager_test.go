@@ -29,7 +29,7 @@ const (
 	createVariable    = "CCLOUDVM_TEST_CREATE"    // STATE NAME
 )
 
-var self, gone, eventually = vmtest.Self, vmtest.Gone, vmtest.Eventually
+var self, gone, eventually = vmtest.Self, vmtest.Gone, require.Eventually
 
 func TestMain(m *testing.M) {
 	if words := strings.Fields(os.Getenv(superviseVariable)); len(words) > 0 {

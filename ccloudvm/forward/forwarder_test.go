@@ -120,20 +120,11 @@ func start(t *testing.T, config Config, g Guest) *rig {
 	}
 	t.Cleanup(control.Wait)
 	t.Cleanup(r.disconnect)
-	eventually(t, "the control socket answers", func() bool {
+	require.Eventually(t, "the control socket answers", func() bool {
 		_, err := List(t.Context(), r.socket)
 		return err == nil
 	})
 	return r
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out until %s", what)
-		}
-	}
 }
 
 func (r *rig) relaying(f qemu.Forward, auto bool) bool {
@@ -200,10 +191,10 @@ func TestStaticForwardIsBorrowedWhileQEMUCannotReachTheServer(t *testing.T) {
 			server := upperTCP(t, network, address) // tcp6 sets IPV6_V6ONLY
 			f := free(t, tcp, portOf(server.Addr()))
 			r := start(t, Config{Static: []qemu.Forward{f}}, localGuest{})
-			eventually(t, "the port is borrowed", func() bool { return r.relaying(f, false) })
+			require.Eventually(t, "the port is borrowed", func() bool { return r.relaying(f, false) })
 			exchange(t, dial(t, f))
 			server.Close()
-			eventually(t, "QEMU has it back", func() bool { return r.machine.has(f) })
+			require.Eventually(t, "QEMU has it back", func() bool { return r.machine.has(f) })
 		})
 	}
 }
@@ -215,7 +206,7 @@ func TestUDPRepliesReachTheirClients(t *testing.T) {
 	defer server.Close()
 	f := free(t, udp, portOf(server.LocalAddr()))
 	r := start(t, Config{Static: []qemu.Forward{f}}, localGuest{})
-	eventually(t, "the port is borrowed", func() bool { return r.relaying(f, false) })
+	require.Eventually(t, "the port is borrowed", func() bool { return r.relaying(f, false) })
 	server.SetDeadline(time.Now().Add(time.Minute))
 	buffer := make([]byte, 1<<16)
 	requests := map[net.Conn]string{dial(t, f): "", dial(t, f): "short", dial(t, f): strings.Repeat("x", 65507)}
@@ -263,7 +254,7 @@ func TestAutomaticForwardFollowsTheListener(t *testing.T) {
 	require.NoError(t, err)
 	g.output <- listensOn(f.Guest)
 	var report Report
-	eventually(t, "the port is listed", func() bool {
+	require.Eventually(t, "the port is listed", func() bool {
 		report, _ = List(t.Context(), r.socket)
 		return len(report.Forwards) == 1
 	})
@@ -272,21 +263,21 @@ func TestAutomaticForwardFollowsTheListener(t *testing.T) {
 		t.Errorf("a port that is taken is listed as %+v", s)
 	}
 	other.Close()
-	eventually(t, "the port is forwarded", func() bool { return r.relaying(f, true) })
+	require.Eventually(t, "the port is forwarded", func() bool { return r.relaying(f, true) })
 
 	established := dial(t, f)
-	eventually(t, "the connection is accepted", func() bool { return len(r.slots) == 1 })
+	require.Eventually(t, "the connection is accepted", func() bool { return len(r.slots) == 1 })
 	g.output <- listensOn()
-	eventually(t, "the port is released", func() bool { return !r.relaying(f, true) })
+	require.Eventually(t, "the port is released", func() bool { return !r.relaying(f, true) })
 	require.NoError(t, Bindable(f))
 	exchange(t, established)
-	eventually(t, "the connection's slot is free", func() bool { return len(r.slots) == 0 })
+	require.Eventually(t, "the connection's slot is free", func() bool { return len(r.slots) == 0 })
 }
 
 func TestEditTakesOverAnAutomaticForward(t *testing.T) {
 	r, g, f := automatic(t)
 	g.output <- listensOn(f.Guest)
-	eventually(t, "the port is forwarded", func() bool { return r.relaying(f, true) })
+	require.Eventually(t, "the port is forwarded", func() bool { return r.relaying(f, true) })
 	release, err := Hold(t.Context(), r.socket, []qemu.Forward{f})
 	require.NoError(t, err)
 	require.NoError(t, r.machine.AddForward(t.Context(), f))
@@ -304,9 +295,9 @@ func TestEditTakesOverAnAutomaticForward(t *testing.T) {
 	release()
 	exchange(t, dial(t, f))
 
-	eventually(t, "the connection's slot is free", func() bool { return len(r.slots) == 0 })
+	require.Eventually(t, "the connection's slot is free", func() bool { return len(r.slots) == 0 })
 	cut := dial(t, f)
-	eventually(t, "the connection is accepted", func() bool { return len(r.slots) == 1 })
+	require.Eventually(t, "the connection is accepted", func() bool { return len(r.slots) == 1 })
 	r.disconnect()
 	if !r.machine.has(f) {
 		t.Error("QEMU did not get the port back when SSH was lost")
@@ -319,7 +310,7 @@ func TestEditTakesOverAnAutomaticForward(t *testing.T) {
 func TestConnectionsAreBounded(t *testing.T) {
 	r, g, f := automatic(t)
 	g.output <- listensOn(f.Guest)
-	eventually(t, "the port is forwarded", func() bool { return r.relaying(f, true) })
+	require.Eventually(t, "the port is forwarded", func() bool { return r.relaying(f, true) })
 	for range maxConnections {
 		r.slots <- struct{}{}
 	}
@@ -372,7 +363,7 @@ func (guestWithoutPython) Run(context.Context, guest.Command) error {
 
 func TestMissingPythonIsReported(t *testing.T) {
 	r := start(t, Config{Auto: true}, guestWithoutPython{})
-	eventually(t, "the report names python3", func() bool { return strings.Contains(r.report().Limited, "no python3") })
+	require.Eventually(t, "the report names python3", func() bool { return strings.Contains(r.report().Limited, "no python3") })
 }
 
 func TestRemedyForAWebServerIsAFreePortOfLocalhost(t *testing.T) {
@@ -408,7 +399,7 @@ func TestSocketPassesOnAHalfClose(t *testing.T) {
 		}
 	})
 	var client *net.UnixConn
-	eventually(t, "the socket listens", func() bool {
+	require.Eventually(t, "the socket listens", func() bool {
 		client, err = net.DialUnix("unix", nil, &net.UnixAddr{Name: path})
 		return err == nil
 	})

@@ -29,7 +29,7 @@ import (
 // superviseVariable makes the test binary a supervisor: STATE NAME ID.
 const superviseVariable = "CCLOUDVM_TEST_SUPERVISE"
 
-var self, gone, eventually = vmtest.Self, vmtest.Gone, vmtest.Eventually
+var self, gone, eventually = vmtest.Self, vmtest.Gone, require.Eventually
 
 func TestMain(m *testing.M) {
 	if words := strings.Fields(os.Getenv(superviseVariable)); len(words) > 0 {

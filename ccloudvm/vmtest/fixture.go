@@ -61,18 +61,6 @@ func Gone(pid int) bool {
 	return err != nil || strings.Contains(string(b), ") Z ")
 }
 
-// Eventually waits up to a minute for a condition.
-func Eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for !is() {
-		if wait.Sleep(ctx, 20*time.Millisecond) != nil {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
 // HostKey is the key that the guest has made for itself.
 func HostKey(t *testing.T, address netip.AddrPort) (line string) {
 	t.Helper()

@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -85,35 +86,28 @@ func TestControllersAreNamedByHostPortOrURL(t *testing.T) {
 func strange(t *testing.T, handler http.HandlerFunc) *client.Client {
 	t.Helper()
 	authority, err := certs.NewAuthority("strange", 0)
-	must(t, err)
+	require.NoError(t, err)
 	web, err := authority.Issue(certs.Web("127.0.0.1"))
-	must(t, err)
+	require.NoError(t, err)
 	server := httptest.NewUnstartedServer(handler)
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{*web.TLS()}}
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, certs.SaveCertificate(ca, authority.Certificate))
+	require.NoError(t, certs.SaveCertificate(ca, authority.Certificate))
 	user, err := authority.Issue(certs.User("x", "y"))
-	must(t, err)
+	require.NoError(t, err)
 	certificate, key, both := filepath.Join(t.TempDir(), "c"), filepath.Join(t.TempDir(), "k"), filepath.Join(t.TempDir(), "both.pem")
-	must(t, user.Save(certificate, key))
+	require.NoError(t, user.Save(certificate, key))
 	first, err := os.ReadFile(certificate)
-	must(t, err)
+	require.NoError(t, err)
 	second, err := os.ReadFile(key)
-	must(t, err)
-	must(t, os.WriteFile(both, append(first, second...), 0o600))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(both, append(first, second...), 0o600))
 	c, err := client.New(client.Config{Controller: server.URL, Certificate: both, CA: ca})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestServersThatAreNoController(t *testing.T) {
@@ -151,7 +145,7 @@ func TestOnlyAChangeThatWasSentMayHaveTakenEffect(t *testing.T) {
 	breaksOff := strange(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"id": "`)) })
 	a := apiservertest.New(t)
 	absent, err := client.New(client.Config{Controller: closed(t), CA: a.CA(), Certificate: a.Tenant(apiservertest.Blue)})
-	must(t, err)
+	require.NoError(t, err)
 	defer absent.Close()
 	create := func(c *client.Client) error {
 		_, err := c.CreateTenant(t.Context(), api.CreateTenant{Name: "red"})
@@ -179,7 +173,7 @@ func TestListsReadAllPages(t *testing.T) {
 		_, _ = w.Write([]byte(pages[r.URL.Query().Get("after")]))
 	})
 	found, err := c.Tenants(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	var ids []string
 	for _, tenant := range found {
 		ids = append(ids, tenant.ID)
@@ -216,9 +210,9 @@ func TestUnreachable(t *testing.T) {
 	a := apiservertest.New(t)
 	user := a.Tenant(apiservertest.Blue)
 	other, err := certs.NewAuthority("other", 0)
-	must(t, err)
+	require.NoError(t, err)
 	otherCA := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, certs.SaveCertificate(otherCA, other.Certificate))
+	require.NoError(t, certs.SaveCertificate(otherCA, other.Certificate))
 	for _, test := range []struct {
 		name   string
 		config client.Config
@@ -233,7 +227,7 @@ func TestUnreachable(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			test.config.Certificate = user
 			c, err := client.New(test.config)
-			must(t, err)
+			require.NoError(t, err)
 			defer c.Close()
 			_, err = c.Workloads(t.Context())
 			wants(t, err, test.class, test.says...)
@@ -267,8 +261,8 @@ func TestServerThatDoesNotAnswerInTime(t *testing.T) {
 func closed(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, l.Close())
+	require.NoError(t, err)
+	require.NoError(t, l.Close())
 	return l.Addr().String()
 }
 
@@ -276,7 +270,7 @@ func closed(t *testing.T) string {
 func listen(t *testing.T, serve func(net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for {

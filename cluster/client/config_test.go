@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // Editors put a byte-order mark before certificates, and redirecting a command's output in some
@@ -61,7 +62,7 @@ func TestErrorsOmitMisplacedSecrets(t *testing.T) {
 
 func TestMissingCAIsNamed(t *testing.T) {
 	c, err := client.New(client.Config{Controller: apiservertest.New(t).Address, APIKey: "k"})
-	must(t, err)
+	require.NoError(t, err)
 	defer c.Close()
 	_, err = c.Caller(t.Context())
 	wants(t, err, cluster.ErrPermission, client.EnvCAText, "empty or unset")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -17,13 +18,13 @@ import (
 func newLogin(t *testing.T, controller, tenant string) client.Login {
 	t.Helper()
 	authority, err := certs.NewAuthority("test", 0)
-	must(t, err)
+	require.NoError(t, err)
 	pair, err := authority.Issue(certs.User("ann", tenant))
-	must(t, err)
+	require.NoError(t, err)
 	text, err := pair.PEM()
-	must(t, err)
+	require.NoError(t, err)
 	login, err := client.ReadLogin("new", bytes.NewReader(text))
-	must(t, err)
+	require.NoError(t, err)
 	login.Cluster, login.Controller, login.CAs = "lab", controller, append(login.CAs, authority.Certificate)
 	return login
 }
@@ -38,7 +39,7 @@ func inUTF16(text string) (data []byte) {
 // The file is of version 1, and must never be written again. Its CA was discarded.
 func TestLoginFileSurvivesWindowsAndMail(t *testing.T) {
 	data, err := os.ReadFile("testdata/login-1.pem")
-	must(t, err)
+	require.NoError(t, err)
 	file := string(data)
 	lines := func(with string) string { return strings.ReplaceAll(file, "\n", with) }
 	for name, text := range map[string]string{

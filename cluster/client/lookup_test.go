@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestLookup(t *testing.T) {
@@ -19,16 +20,16 @@ func TestLookup(t *testing.T) {
 		t.Setenv(name, t.TempDir())
 	}
 	contexts, err := client.UserContexts()
-	must(t, err)
+	require.NoError(t, err)
 	for name, organization := range map[string]string{"prod": "admin", "dev": "t-dev"} {
 		login := newLogin(t, name+":1", organization)
 		login.Tenant = "t-" + name
 		_, err := contexts.Save(t.Context(), name, login, false)
-		must(t, err)
+		require.NoError(t, err)
 	}
-	must(t, contexts.Use(t.Context(), "dev"))
+	require.NoError(t, contexts.Use(t.Context(), "dev"))
 	ci := filepath.Join(t.TempDir(), "ci.pem")
-	must(t, os.WriteFile(ci, newLogin(t, "ci:1", "admin").Encode(), 0o600))
+	require.NoError(t, os.WriteFile(ci, newLogin(t, "ci:1", "admin").Encode(), 0o600))
 
 	type env = map[string]string
 	type selection = client.Selection

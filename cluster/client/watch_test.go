@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
 )
 
@@ -35,7 +36,7 @@ type wire struct {
 func lay(t *testing.T, address, target string) *wire {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
-	must(t, err)
+	require.NoError(t, err)
 	w := &wire{address: address, listener: listener, target: target, conns: make(map[net.Conn]bool)}
 	w.carrying.Go(w.accept)
 	t.Cleanup(w.cut)
@@ -88,7 +89,7 @@ func (w *wire) cut() {
 func over(t *testing.T, w *wire, a *apiservertest.API) *client.Client {
 	t.Helper()
 	c, err := client.New(client.Config{Controller: w.address, Certificate: a.Tenant(apiservertest.Blue), CA: a.CA()})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -98,9 +99,9 @@ func some(t *testing.T, a *apiservertest.API, n int) (*client.Client, []api.Inst
 	t.Helper()
 	c := a.Client(a.Tenant(apiservertest.Blue))
 	_, err := c.CreateWorkload(t.Context(), api.CreateWorkload{Name: "sleeper", Kind: cluster.KindContainer, Image: "busybox"})
-	must(t, err)
+	require.NoError(t, err)
 	created, err := c.CreateInstances(t.Context(), api.CreateInstances{Workload: "sleeper", Count: n, Name: "web"})
-	must(t, err)
+	require.NoError(t, err)
 	return c, created
 }
 
@@ -143,18 +144,18 @@ func TestWatchReconnects(t *testing.T) {
 	f := follow(t, over(t, w, a).Watch(ctx, api.ChangeInstance, api.ChangeEvent))
 	f.see("the first resync", resync)
 	_, err := direct.DeleteInstance(ctx, created[0].ID)
-	must(t, err)
+	require.NoError(t, err)
 	f.see("a change", deletion(created[0]))
 	w.drop()
 	f.see("a resync after the loss", resync)
 	_, err = direct.DeleteInstance(ctx, created[1].ID)
-	must(t, err)
+	require.NoError(t, err)
 	f.see("a change after the loss", deletion(created[1]))
 	w.cut()
 	lay(t, w.address, a.Address)
 	f.see("a resync after an outage", resync)
 	_, err = direct.CreateInstances(ctx, api.CreateInstances{Workload: "sleeper"})
-	must(t, err)
+	require.NoError(t, err)
 	f.see("a change of the second type", func(c api.Change) bool { return c.Type == api.ChangeEvent && c.Event.Reason == "Created" })
 }
 
@@ -174,7 +175,7 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for _, err := range a.Client(a.Operator()).Watch(ctx) {
-		must(t, err)
+		require.NoError(t, err)
 		cancel()
 	}
 }
@@ -195,16 +196,16 @@ func TestWaitSeesWhatItMissed(t *testing.T) {
 	<-seen // it follows
 	w.cut()
 	_, err := direct.DeleteInstances(ctx, client.InstanceFilter{})
-	must(t, err)
+	require.NoError(t, err)
 	for {
 		left, err := direct.Instances(ctx, client.InstanceFilter{})
-		must(t, err)
+		require.NoError(t, err)
 		if len(left) == 0 {
 			break
 		}
 	}
 	lay(t, w.address, a.Address)
-	must(t, <-ended)
+	require.NoError(t, <-ended)
 	states := make(map[string]cluster.State)
 	for len(seen) > 0 {
 		i := <-seen

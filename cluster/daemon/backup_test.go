@@ -11,12 +11,12 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/store/backupfile"
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdtest"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -119,13 +119,10 @@ func TestRestoreNeedsTheKeyOfTheLastRotation(t *testing.T) {
 	require.NoError(t, err)
 	next, err := old.Successor(false)
 	require.NoError(t, err)
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	db := looptest.Open(t)
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return state.Claims.Put(tx, state.Claim{Key: state.SealingClaim, Owner: certs.KeyID(next.Certificate).String()})
 	})
-	require.NoError(t, err)
 	write, err := backup.Begin(t.Context(), "lab", db)
 	require.NoError(t, err)
 	name := filepath.Join(t.TempDir(), "b")

@@ -56,13 +56,13 @@ func TestNodeWithoutTun(t *testing.T) {
 	require.Docker(t)
 	r := runTestScheduler(t)
 	pair, err := r.authority.Issue(certs.Node(ssntp.NewID(), ssntp.RoleController))
-	must(t, err)
+	require.NoError(t, err)
 	controller, log := r.agent(pair)
 	log.Connected(t)
 	n := r.withoutTun()
 	r.launch(n)
 	status, err := payload.Decode[payload.NodeStatus](log.Frame(t, ssntp.Ready).Payload)
-	must(t, err)
+	require.NoError(t, err)
 	if slices.Sort(status.Kinds); !slices.Equal(status.Kinds, []cluster.Kind{cluster.KindContainer, cluster.KindProcess}) {
 		t.Errorf("the node runs %v", status.Kinds)
 	}
@@ -73,10 +73,10 @@ func TestNodeWithoutTun(t *testing.T) {
 	request, err := payload.Encode(payload.Place{Requests: []payload.PlacementRequest{
 		{Instance: uuid.NewString(), Generation: 1, Tenant: "t", Kind: cluster.KindVM, Role: cluster.Compute},
 	}})
-	must(t, err)
-	must(t, controller.Send(t.Context(), ssntp.Frame{Operand: ssntp.Place, Payload: request}))
+	require.NoError(t, err)
+	require.NoError(t, controller.Send(t.Context(), ssntp.Frame{Operand: ssntp.Place, Payload: request}))
 	failure, err := payload.Decode[payload.PlacementFailure](log.Frame(t, ssntp.PlacementFailure).Payload)
-	must(t, err)
+	require.NoError(t, err)
 	if !strings.Contains(failure.Reason, "1 unable to run its kind") {
 		t.Errorf("the instance waits because of %q", failure.Reason)
 	}
@@ -89,11 +89,11 @@ func (r *running) launch(n node) {
 	}
 	var err error
 	n.link, err = launcher.NewLink(settings)
-	must(r.t, err)
+	require.NoError(r.t, err)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- n.run(ctx, idle{}, ssntp.RoleAgent) }()
-	r.t.Cleanup(func() { stop(); must(r.t, <-ended) })
+	r.t.Cleanup(func() { stop(); require.NoError(r.t, <-ended) })
 }
 
 // TestUnsupportedKind is refused where the cluster file names it.

@@ -41,12 +41,12 @@ func runTestController(t *testing.T, etcd *etcdtest.Cluster) *client.Client {
 	e.Config.Controller.Directory, e.Config.Controller.Listen = directory, ssntptest.FreeAddress(t)
 	e.Config.Controller.Address = e.Config.Controller.Listen
 	authority, err := certs.NewAuthority("test", 0)
-	must(t, err)
-	must(t, authority.Save(e.Config.PKI.CAFile(), e.Config.PKI.CAKeyFile()))
+	require.NoError(t, err)
+	require.NoError(t, authority.Save(e.Config.PKI.CAFile(), e.Config.PKI.CAKeyFile()))
 	issue := func(name string, subject certs.Subject) {
 		pair, err := authority.Issue(subject)
-		must(t, err)
-		must(t, pair.Save(e.Config.PKI.CertificateFile(name), e.Config.PKI.KeyFile(name)))
+		require.NoError(t, err)
+		require.NoError(t, pair.Save(e.Config.PKI.CertificateFile(name), e.Config.PKI.KeyFile(name)))
 	}
 	issue(config.ControllerCertificate, certs.Node(ssntp.NewID(), ssntp.RoleController))
 	issue(config.APICertificate, certs.Web("127.0.0.1"))
@@ -54,40 +54,25 @@ func runTestController(t *testing.T, etcd *etcdtest.Cluster) *client.Client {
 	var both []byte
 	for _, name := range []string{e.Config.PKI.CertificateFile("operator"), e.Config.PKI.KeyFile("operator")} {
 		part, err := os.ReadFile(name)
-		must(t, err)
+		require.NoError(t, err)
 		both = append(both, part...)
 	}
 	operator := filepath.Join(directory, "both.pem")
-	must(t, os.WriteFile(operator, both, 0o600))
+	require.NoError(t, os.WriteFile(operator, both, 0o600))
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- runController(ctx, e) }()
 	t.Cleanup(func() {
 		stop()
-		must(t, <-ended)
+		require.NoError(t, <-ended)
 		if t.Failed() {
 			t.Log(log.String())
 		}
 	})
 	c, err := client.New(client.Config{Controller: e.Config.Controller.Listen, Certificate: operator, CA: e.Config.PKI.CAFile()})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
-}
-
-// eventually polls a condition with a generous deadline.
-func eventually(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(time.Minute)
-	for !condition() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
 }
 
 // TestControllerOutlivesMembers: each member of the etcd cluster dies and comes back, and so does
@@ -97,13 +82,13 @@ func TestControllerOutlivesMembers(t *testing.T) {
 	require.Slow(t)
 	etcd := etcdtest.New(t)
 	operator := runTestController(t, etcd)
-	eventually(t, "the controller answers", func() bool { _, err := operator.Tenants(t.Context()); return err == nil })
+	require.Eventually(t, "the controller answers", func() bool { _, err := operator.Tenants(t.Context()); return err == nil })
 	asked := askOften(t, operator)
 	const more = 5
 	goesOn := func(when string) {
 		t.Helper()
 		start, before := time.Now(), asked.answered()
-		eventually(t, "requests are answered "+when, func() bool { return asked.answered() >= before+more })
+		require.Eventually(t, "requests are answered "+when, func() bool { return asked.answered() >= before+more })
 		t.Logf("%d requests were answered within %v %s", more, time.Since(start).Round(time.Millisecond), when)
 	}
 	goesOn("at first")
@@ -114,14 +99,14 @@ func TestControllerOutlivesMembers(t *testing.T) {
 		etcd.Return(member)
 		others = append(others, fmt.Sprint("by-way-of-", member))
 		recordThrough(t, etcd, member, others[member])
-		eventually(t, "the controller sees what was recorded through it", func() bool {
+		require.Eventually(t, "the controller sees what was recorded through it", func() bool {
 			_, err := operator.Tenant(t.Context(), others[member])
 			return err == nil
 		})
 	}
 	others = append(others, asked.end()...)
 	all, err := operator.Tenants(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	for _, name := range others {
 		if !slices.ContainsFunc(all, func(tenant api.Tenant) bool { return tenant.Name == name }) {
 			t.Errorf("tenant %s was created, and is not there", name)
@@ -198,19 +183,19 @@ func recordThrough(t *testing.T, etcd *etcdtest.Cluster, member int, name string
 	// A member that has just returned may cause an election, in which a request is lost or late.
 	var state *store.DB
 	var err error
-	eventually(t, "the store opens through the member", func() bool {
+	require.Eventually(t, "the store opens through the member", func() bool {
 		state, err = e.openStore(t.Context(), slog.New(slog.DiscardHandler))
 		return !errors.Is(err, store.ErrUnavailable)
 	})
-	must(t, err)
+	require.NoError(t, err)
 	defer state.Close()
 	other, err := usecase.New(usecase.Config{Store: state})
-	must(t, err)
-	eventually(t, "etcd answers through the member", func() bool {
+	require.NoError(t, err)
+	require.Eventually(t, "etcd answers through the member", func() bool {
 		_, err = other.CreateTenant(t.Context(), usecase.TenantRequest{Name: name})
 		return !errors.Is(err, cluster.ErrUnavailable)
 	})
 	if !errors.Is(err, cluster.ErrExists) {
-		must(t, err)
+		require.NoError(t, err)
 	}
 }

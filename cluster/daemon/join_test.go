@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/node/driver"
 	"github.com/ciaocloud/ciao/cluster/node/driver/simulate"
 	"github.com/ciaocloud/ciao/cluster/node/launcher"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
@@ -33,7 +34,7 @@ func runs(t *testing.T, run func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- run(ctx) }()
-	t.Cleanup(func() { stop(); must(t, <-ended) })
+	t.Cleanup(func() { stop(); require.NoError(t, <-ended) })
 }
 
 // quietNetwork is a node's network that is always as wanted.
@@ -59,7 +60,7 @@ func TestMachineJoins(t *testing.T) {
 	runs(t, func(ctx context.Context) error { return runScheduler(ctx, e) })
 
 	operator, err := client.New(client.Config{Controller: e.Config.Controller.Listen, Certificate: e.Config.PKI.AdminFile(), CA: e.Config.PKI.CAFile()})
-	must(t, err)
+	require.NoError(t, err)
 	defer operator.Close()
 	var created api.Token
 	r.until("the API answers", func() bool {
@@ -67,15 +68,15 @@ func TestMachineJoins(t *testing.T) {
 		return err == nil
 	})
 	token, err := cluster.ParseJoinToken(created.Token)
-	must(t, err)
+	require.NoError(t, err)
 
 	directory := t.TempDir()
 	file := filepath.Join(directory, "cluster.yaml")
 	member, err := install.Enroll(t.Context(), install.Enrollment{
 		Address: e.Config.Controller.Listen, Token: token, Name: "node-7", PKI: config.PKI{Directory: filepath.Join(directory, "pki")},
 	})
-	must(t, err)
-	must(t, member.Save(file, "network: {underlay: lo}\nlauncher: {directory: "+directory+"}\n"))
+	require.NoError(t, err)
+	require.NoError(t, member.Save(file, "network: {underlay: lo}\nlauncher: {directory: "+directory+"}\n"))
 	n := node{Environment: Environment{Config: loaded(t, file), Log: log}}
 	n.logger = n.Environment.logger()
 	before := age(t, authority, n.Config.PKI)
@@ -112,26 +113,26 @@ scheduler: {listen: '%[2]s', directory: %[1]s, addresses: ['%[2]s']}
 controller: {listen: '%[3]s', directory: %[1]s}
 network: {underlay: lo}
 `, directory, hub, ssntptest.FreeAddress(t)))
-	must(t, err)
-	must(t, os.Mkdir(c.PKI.Directory, 0o755))
+	require.NoError(t, err)
+	require.NoError(t, os.Mkdir(c.PKI.Directory, 0o755))
 	authority, err := install.Authority(c.PKI, "test")
-	must(t, err)
+	require.NoError(t, err)
 	for name, subject := range map[string]certs.Subject{
 		config.SchedulerCertificate: certs.Node(ssntp.NewID(), ssntp.RoleScheduler, "127.0.0.1"), config.ControllerCertificate: certs.Node(ssntp.NewID(), ssntp.RoleController), config.APICertificate: certs.Web("127.0.0.1"),
 	} {
 		subject.Lifetime = time.Second
-		must(t, install.Issue(authority, c.PKI, name, func() certs.Subject { return subject }))
+		require.NoError(t, install.Issue(authority, c.PKI, name, func() certs.Subject { return subject }))
 	}
 	root := certs.User("root", "admin")
 	root.Lifetime = time.Second
-	must(t, install.IssueUser(authority, c.PKI.AdminFile(), root))
+	require.NoError(t, install.IssueUser(authority, c.PKI.AdminFile(), root))
 	return Environment{Config: c, Log: log}, authority, log
 }
 
 func loaded(t *testing.T, file string) config.Cluster {
 	t.Helper()
 	c, err := config.Load(file)
-	must(t, err)
+	require.NoError(t, err)
 	return c
 }
 
@@ -140,16 +141,16 @@ func loaded(t *testing.T, file string) config.Cluster {
 func age(t *testing.T, authority *certs.Authority, pki config.PKI) (expires time.Time) {
 	t.Helper()
 	pair, err := certs.Load(pki.CertificateFile(config.LauncherCertificate), pki.KeyFile(config.LauncherCertificate))
-	must(t, err)
+	require.NoError(t, err)
 	request, err := certs.NewRequest(pair.Key)
-	must(t, err)
+	require.NoError(t, err)
 	subject := certs.SubjectOf(pair.Certificate)
 	subject.Lifetime = 4 * time.Minute
 	signed, err := authority.Sign(request, subject)
-	must(t, err)
+	require.NoError(t, err)
 	old, err := certs.ParseCertificate(signed)
-	must(t, err)
-	must(t, certs.SaveCertificate(pki.CertificateFile(config.LauncherCertificate), old))
+	require.NoError(t, err)
+	require.NoError(t, certs.SaveCertificate(pki.CertificateFile(config.LauncherCertificate), old))
 	return old.NotAfter
 }
 
@@ -159,7 +160,7 @@ func (n node) launch(t *testing.T) *atomic.Int32 {
 	t.Helper()
 	pki, dials := n.Config.PKI, &atomic.Int32{}
 	settings, err := n.client(pki.CertificateFile(config.LauncherCertificate), pki.KeyFile(config.LauncherCertificate), nil, n.logger)
-	must(t, err)
+	require.NoError(t, err)
 	settings.Limits.Recheck = 20 * time.Millisecond
 	settings.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
@@ -169,12 +170,12 @@ func (n node) launch(t *testing.T) *atomic.Int32 {
 		return conn, err
 	}
 	n.link, err = launcher.NewLink(settings)
-	must(t, err)
+	require.NoError(t, err)
 	service, err := launcher.New(launcher.Config{
 		Link: n.link, Directory: n.Config.Launcher.Directory, Network: quietNetwork{}, Hostname: n.Config.Launcher.Hostname,
 		Drivers: []driver.Driver{simulate.New(simulate.NewEngine(simulate.Config{}))}, Logger: n.logger,
 	})
-	must(t, err)
+	require.NoError(t, err)
 	runs(t, func(ctx context.Context) error { return together(ctx, service.Run, n.renew) })
 	return dials
 }
@@ -187,11 +188,11 @@ func TestStoreIsKeptBeforeItIsMigrated(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A partial backup, left by a controller that crashed while writing it.
-	must(t, os.WriteFile(e.Config.Controller.Directory+"/.before-migration-20260101T000000.000000.backup.ABCDEFGHIJ", nil, 0o600))
+	require.NoError(t, os.WriteFile(e.Config.Controller.Directory+"/.before-migration-20260101T000000.000000.backup.ABCDEFGHIJ", nil, 0o600))
 	for range 2 { // the second time there is nothing to migrate
 		db, err := e.openStore(t.Context(), e.logger())
-		must(t, err)
-		must(t, db.Close())
+		require.NoError(t, err)
+		require.NoError(t, db.Close())
 	}
 	kept, err := filepath.Glob(e.Config.Controller.Directory + "/*before-migration-*")
 	if err != nil || len(kept) != 1 {

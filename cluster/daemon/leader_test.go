@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdtest"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
@@ -53,16 +54,16 @@ func (c *controllerProcess) standsBy() bool {
 
 func startController(t *testing.T, hub *running, etcd *etcdtest.Cluster) *controllerProcess {
 	c, pki := &controllerProcess{id: ssntp.NewID()}, config.PKI{Directory: t.TempDir()}
-	must(t, hub.authority.Save(pki.CAFile(), pki.CAKeyFile()))
+	require.NoError(t, hub.authority.Save(pki.CAFile(), pki.CAKeyFile()))
 	for name, subject := range map[string]certs.Subject{
 		config.ControllerCertificate: certs.Node(c.id, ssntp.RoleController), config.APICertificate: certs.Web("127.0.0.1"),
 	} {
 		pair, err := hub.authority.Issue(subject)
-		must(t, err)
-		must(t, pair.Save(pki.CertificateFile(name), pki.KeyFile(name)))
+		require.NoError(t, err)
+		require.NoError(t, pair.Save(pki.CertificateFile(name), pki.KeyFile(name)))
 	}
 	endpoints, err := json.Marshal(etcd.Endpoints)
-	must(t, err)
+	require.NoError(t, err)
 	command := exec.CommandContext(t.Context(), "/proc/self/exe")
 	command.Stderr = &c.log
 	command.Env = append(os.Environ(), fmt.Sprintf(controllerVariable+`=api_version: ciao/v1
@@ -72,7 +73,7 @@ network: {underlay: lo}
 scheduler: {addresses: [%q]}
 controller: {directory: %q, listen: %q, store: {endpoints: %s, ca: %q, certificate: %q, key: %q}}
 `, pki.Directory, hub.config.Scheduler.Listen, t.TempDir(), ssntptest.FreeAddress(t), endpoints, etcd.CA, etcd.Certificate, etcd.Key))
-	must(t, command.Start())
+	require.NoError(t, command.Start())
 	c.Process = command.Process
 	t.Cleanup(func() {
 		_ = command.Wait() // it is killed
@@ -114,12 +115,12 @@ func (w *witness) leader() (leader ssntp.ID) {
 	w.t.Helper()
 	var reported []string
 	var last time.Time
-	eventually(w.t, "a controller gives orders", func() (found bool) {
+	require.Eventually(w.t, "a controller gives orders", func() (found bool) {
 		if time.Since(last) > 100*time.Millisecond {
 			id := ssntp.NewID().String()
 			body, err := payload.Encode(payload.InstanceReport{Instance: id, Generation: 1, State: cluster.Active})
-			must(w.t, err)
-			must(w.t, w.link.Send(w.t.Context(), ssntp.Frame{Operand: ssntp.InstanceState, Payload: body}))
+			require.NoError(w.t, err)
+			require.NoError(w.t, w.link.Send(w.t.Context(), ssntp.Frame{Operand: ssntp.InstanceState, Payload: body}))
 			reported, last = append(reported, id), time.Now()
 		}
 		w.mu.Lock()
@@ -144,20 +145,20 @@ func TestOneControllerLeads(t *testing.T) {
 	}
 	takesOver := func(c *controllerProcess, from string) {
 		begun := time.Now()
-		eventually(t, "the other takes over from "+from, func() bool { return node.leader() == c.id })
+		require.Eventually(t, "the other takes over from "+from, func() bool { return node.leader() == c.id })
 		t.Logf("the other took over from %s after %v", from, time.Since(begun).Round(time.Millisecond))
 	}
 
-	must(t, first.Signal(syscall.SIGSTOP))
+	require.NoError(t, first.Signal(syscall.SIGSTOP))
 	takesOver(second, "a frozen leader")
 	for range 20 {
 		node.leader()
 	}
-	must(t, first.Signal(syscall.SIGCONT))
-	eventually(t, "one stands by", func() bool { return first.standsBy() || second.standsBy() })
+	require.NoError(t, first.Signal(syscall.SIGCONT))
+	require.Eventually(t, "one stands by", func() bool { return first.standsBy() || second.standsBy() })
 	node.leader()
 
 	// Frames keep their order: with its first order of the new term, all earlier ones have arrived.
-	must(t, second.Kill())
+	require.NoError(t, second.Kill())
 	takesOver(first, "a dead leader")
 }

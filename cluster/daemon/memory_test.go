@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/backupfile"
@@ -40,10 +41,9 @@ func withStore(t *testing.T, e Environment, use func(*store.DB)) error {
 func TestMemoryStoreKeepsOnlyNodes(t *testing.T) {
 	e := inMemory(t)
 	require.NoError(t, withStore(t, e, func(db *store.DB) {
-		_, err := db.Update(t.Context(), func(tx store.Tx) error {
+		looptest.Write(t, db, func(tx store.Tx) error {
 			return errors.Join(state.Nodes.Put(tx, cluster.Node{ID: "n"}), state.Tenants.Put(tx, cluster.Tenant{ID: "t", Name: "blue"}), state.Unsettle(tx, "n"))
 		})
-		require.NoError(t, err)
 		if err := withStore(t, e, func(*store.DB) {}); !errors.Is(err, cluster.ErrConflict) {
 			t.Errorf("a second controller: %v", err)
 		}

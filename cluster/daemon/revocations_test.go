@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/controller/usecase"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -27,28 +28,28 @@ type sharing struct {
 func TestRevocationsReachEveryController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		authority, err := certs.NewAuthority("test", 0)
-		must(t, err)
+		require.NoError(t, err)
 		var revoked [3]*certs.Pair
 		for i := range revoked {
 			revoked[i], err = authority.Issue(certs.Node(ssntp.NewID(), ssntp.RoleAgent))
-			must(t, err)
+			require.NoError(t, err)
 		}
 		memory := memstore.New()
 		share := func(file string) (one sharing, stop func()) {
 			one.file = file
 			one.list, err = certs.WatchRevocations(file, authority.Certificate, slog.New(slog.DiscardHandler))
-			must(t, err)
+			require.NoError(t, err)
 			db, err := memory.Open(t.Context(), state.Schema(), nil)
-			must(t, err)
+			require.NoError(t, err)
 			c, err := usecase.New(usecase.Config{Store: db, Revocations: one.list})
-			must(t, err)
+			require.NoError(t, err)
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go func() { ended <- c.ShareRevocations(ctx) }()
 			return one, func() {
 				cancel()
-				must(t, <-ended)
-				must(t, db.Close())
+				require.NoError(t, <-ended)
+				require.NoError(t, db.Close())
 			}
 		}
 		directory := t.TempDir()
@@ -56,7 +57,7 @@ func TestRevocationsReachEveryController(t *testing.T) {
 			t.Helper()
 			time.Sleep(3 * time.Second)
 			kept, err := certs.WatchRevocations(one.file, authority.Certificate, slog.New(slog.DiscardHandler))
-			must(t, err)
+			require.NoError(t, err)
 			for i, pair := range revoked {
 				for where, list := range map[string]*certs.Revocations{"in force": one.list, "kept": kept} {
 					if err := list.Check(pair.Certificate); errors.Is(err, certs.ErrRevoked) != (i < count) {
@@ -68,9 +69,9 @@ func TestRevocationsReachEveryController(t *testing.T) {
 		first, stopFirst := share(filepath.Join(directory, "first.pem"))
 		second, stopSecond := share(filepath.Join(directory, "second.pem"))
 		knows("the second, without a list", second, 0)
-		must(t, authority.Revoke(first.file, revoked[0].Certificate.SerialNumber))
+		require.NoError(t, authority.Revoke(first.file, revoked[0].Certificate.SerialNumber))
 		knows("the second", second, 1)
-		must(t, authority.Revoke(second.file, revoked[1].Certificate.SerialNumber))
+		require.NoError(t, authority.Revoke(second.file, revoked[1].Certificate.SerialNumber))
 		knows("the first", first, 2)
 		stopFirst()
 		stopSecond()

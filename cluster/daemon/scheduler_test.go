@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/ssntp/ssntptest"
@@ -47,33 +48,26 @@ func (b *safeBuffer) String() string {
 func runTestScheduler(t *testing.T) *running {
 	t.Helper()
 	authority, err := certs.NewAuthority("test", 0)
-	must(t, err)
+	require.NoError(t, err)
 	own, err := authority.Issue(certs.Node(ssntp.NewID(), ssntp.RoleScheduler, "127.0.0.1"))
-	must(t, err)
+	require.NoError(t, err)
 	directory := t.TempDir()
 	address := ssntptest.FreeAddress(t)
 	text := "api_version: ciao/v1\nname: test\npki: {directory: " + directory + "}\nnetwork: {underlay: lo}\n" +
 		"scheduler: {listen: '" + address + "', metrics: '" + strings.Replace(address, "127.0.0.1", "127.0.0.2", 1) + "', directory: " + directory + ", addresses: ['127.0.0.1:1']}\n"
 	r := &running{t: t, authority: authority}
 	r.config, err = config.Parse("test", []byte(text))
-	must(t, err)
+	require.NoError(t, err)
 	pki := r.config.PKI
-	must(t, authority.Save(pki.CAFile(), pki.CAKeyFile()))
-	must(t, own.Save(pki.CertificateFile(config.SchedulerCertificate), pki.KeyFile(config.SchedulerCertificate)))
+	require.NoError(t, authority.Save(pki.CAFile(), pki.CAKeyFile()))
+	require.NoError(t, own.Save(pki.CertificateFile(config.SchedulerCertificate), pki.KeyFile(config.SchedulerCertificate)))
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- runScheduler(ctx, Environment{Config: r.config, Log: &r.log}) }()
-	t.Cleanup(func() { stop(); must(t, <-ended) })
+	t.Cleanup(func() { stop(); require.NoError(t, <-ended) })
 	r.until("it listens", func() bool { return regexp.MustCompile("scheduler listens").MatchString(r.log.String()) })
 	r.until("the tap is there", func() bool { _, err := os.Stat(r.config.Scheduler.TapSocket()); return err == nil })
 	return r
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // until polls a condition with a generous deadline.
@@ -102,7 +96,7 @@ func (r *running) agent(pair *certs.Pair) (*ssntp.Client, *ssntptest.Log) {
 
 func (r *running) issue() *certs.Pair {
 	pair, err := r.authority.Issue(certs.Node(ssntp.NewID(), ssntp.RoleAgent))
-	must(r.t, err)
+	require.NoError(r.t, err)
 	return pair
 }
 
@@ -126,7 +120,7 @@ func TestSchedulerShowsItsFrames(t *testing.T) {
 		sending <- err
 	}()
 	for record, err := range Tap(ctx, r.config.Scheduler) {
-		must(t, err)
+		require.NoError(t, err)
 		if record.Operand == "NodeConnected" { // looking began before the agent was announced
 			continue
 		}
@@ -136,14 +130,14 @@ func TestSchedulerShowsItsFrames(t *testing.T) {
 		break
 	}
 	stop()
-	must(t, <-sending)
+	require.NoError(t, <-sending)
 }
 
 // TestSchedulerRefusesRevoked: while it runs a certificate is revoked.
 func TestSchedulerRefusesRevoked(t *testing.T) {
 	r := runTestScheduler(t)
 	good, bad := r.issue(), r.issue()
-	must(t, Revoke(r.config.PKI, []string{bad.Certificate.SerialNumber.Text(16)}))
+	require.NoError(t, Revoke(r.config.PKI, []string{bad.Certificate.SerialNumber.Text(16)}))
 	r.agent(bad)
 	r.until("the revoked one is refused", func() bool { return regexp.MustCompile("refused a connection.*revoked").MatchString(r.log.String()) })
 	_, log := r.agent(good)

@@ -47,7 +47,7 @@ func TestStalledBody(t *testing.T) {
 		r.blue(routing.Route{}, r.instance("a", says("a")))
 		body, send := io.Pipe()
 		done := post(r.client(version), blueURL, body)
-		eventually(t, "the request has ended", func() bool { return len(r.Requests("blue", 1)) > 0 })
+		require.Eventually(t, "the request has ended", func() bool { return len(r.Requests("blue", 1)) > 0 })
 		send.Close()
 		<-done
 		if record := r.lastRecord(); record.Status != http.StatusRequestTimeout {

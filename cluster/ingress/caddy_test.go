@@ -181,7 +181,7 @@ func TestBesideCaddy(t *testing.T) {
 				case trip.difference == "" || !strings.Contains(string(manual), trip.difference):
 					t.Errorf("%s over HTTP/%d fails, and the manual has no row for that: %v", name, version, ours)
 				case trip.logged != "":
-					eventually(t, name+" is in the request log", func() bool { return strings.Contains(fmt.Sprint(r.Requests("blue", 0)), trip.logged) })
+					require.Eventually(t, name+" is in the request log", func() bool { return strings.Contains(fmt.Sprint(r.Requests("blue", 0)), trip.logged) })
 				}
 			})
 		}

@@ -220,7 +220,7 @@ func TestWaitingForAnInstance(t *testing.T) {
 	r.awaitOpen(1)
 	late := r.absent("late")
 	r.blue(routing.Route{}, late)
-	eventually(t, "the instance is tried again", func() bool { return r.dials.Load() > 1 })
+	require.Eventually(t, "the instance is tried again", func() bool { return r.dials.Load() > 1 })
 	r.attach("blue", late, r.server(says("late:")))
 	(<-waiting).expect(t, 200, "late:body")
 
@@ -241,12 +241,12 @@ func TestFrequentStatesDoNotPreventARetry(t *testing.T) {
 	late := r.absent("late")
 	r.blue(routing.Route{}, late)
 	waiting := get(r.client(1), blueURL)
-	eventually(t, "the instance is tried again", func() bool {
+	require.Eventually(t, "the instance is tried again", func() bool {
 		r.apply()
 		return r.dials.Load() > 1
 	})
 	r.attach("blue", late, r.server(says("late")))
-	eventually(t, "the request is answered", func() bool {
+	require.Eventually(t, "the request is answered", func() bool {
 		r.apply()
 		return len(waiting) > 0
 	})
@@ -342,7 +342,7 @@ func TestIdleInstanceIsLeftAlone(t *testing.T) {
 		r.blue(routing.Route{H2C: h2c}, r.instance("a", says("a")))
 		read(r.client(1).Get(blueURL)).expect(t, 200, "a")
 		for _, b := range r.table.Load().backends {
-			eventually(t, "connections and probes have ended", func() bool {
+			require.Eventually(t, "connections and probes have ended", func() bool {
 				b.mu.Lock()
 				defer b.mu.Unlock()
 				return len(b.conns) == 0 && !b.watched
@@ -454,7 +454,7 @@ func TestRollingUpdates(t *testing.T) {
 	for update := range 20 {
 		for n := range counts {
 			before := counts[n].Load()
-			eventually(t, "requests are made", func() bool { return counts[n].Load() > before+2 })
+			require.Eventually(t, "requests are made", func() bool { return counts[n].Load() > before+2 })
 		}
 		next := start(update + 2)
 		serve(newer, next)
@@ -476,7 +476,7 @@ func TestShutdown(t *testing.T) {
 	r.blue(routing.Route{}, r.instance("old", holds(arrived, released)))
 	socket, held, accepted := r.webSocket(blueURL), get(r.client(2), blueURL), r.connect("", "blue.example.org")
 	<-arrived
-	eventually(t, "all connections are accepted", func() bool { return r.Counters().OpenConnections == 3 })
+	require.Eventually(t, "all connections are accepted", func() bool { return r.Counters().OpenConnections == 3 })
 	r.stopServing()
 	done := make(chan error, 1)
 	go func() { done <- r.Shutdown(t.Context()) }()
@@ -487,7 +487,7 @@ func TestShutdown(t *testing.T) {
 	expectClosed(t, accepted)
 	close(released)
 	(<-held).expect(t, 200, "held")
-	eventually(t, "only the WebSocket is left", func() bool { return r.Counters().OpenConnections == 1 })
+	require.Eventually(t, "only the WebSocket is left", func() bool { return r.Counters().OpenConnections == 1 })
 	expectEcho(t, socket)
 	if len(done) > 0 {
 		t.Fatal("Shutdown did not wait for the WebSocket")

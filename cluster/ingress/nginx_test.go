@@ -53,7 +53,7 @@ func startServer(t testing.TB, command *exec.Cmd, address string) (pid int) {
 		command.Process.Kill()
 		<-ended
 	})
-	eventually(t, command.Path+" listens", func() bool {
+	require.Eventually(t, command.Path+" listens", func() bool {
 		select {
 		case <-ended:
 			t.Fatalf("%s has ended", command.Path)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestOutcomes(t *testing.T) {
@@ -58,7 +59,7 @@ func TestImpatientClientsOfAClosedPortCount(t *testing.T) {
 	r.blue(routing.Route{}, r.absent("web-1"))
 	impatient := r.client(1)
 	impatient.Timeout = 300 * time.Millisecond
-	eventually(t, "the request counts as failed", func() bool {
+	require.Eventually(t, "the request counts as failed", func() bool {
 		<-get(impatient, "https://blue.example.org/")
 		o := r.Proxy.table.Load().outcomes["blue.example.org"]
 		o.mu.Lock()
@@ -91,7 +92,7 @@ func TestUnfinishedResponsesCount(t *testing.T) {
 			}))
 			impatient := r.client(1)
 			impatient.Timeout = impatience * 3 / 2
-			eventually(t, "the request is counted", func() bool {
+			require.Eventually(t, "the request is counted", func() bool {
 				<-get(impatient, "https://blue.example.org/")
 				o := r.Proxy.table.Load().outcomes["blue.example.org"]
 				o.mu.Lock()

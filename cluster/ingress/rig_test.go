@@ -84,7 +84,7 @@ func newRig(t testing.TB, change ...func(*limits)) *rig {
 	t.Cleanup(func() {
 		r.stopServing()
 		_ = r.Shutdown(ctx) // closes all connections at once
-		eventually(t, "all slots are free", func() bool { return r.Counters().OpenRequests == 0 })
+		require.Eventually(t, "all slots are free", func() bool { return r.Counters().OpenRequests == 0 })
 	})
 	return r
 }
@@ -281,18 +281,9 @@ func expectClosed(t testing.TB, conn net.Conn) string {
 	return string(rest)
 }
 
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for end := time.Now().Add(long); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 func (r *rig) awaitOpen(requests int) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprint(requests, " requests are open"), func() bool { return r.Counters().OpenRequests == requests })
+	require.Eventually(r.t, fmt.Sprint(requests, " requests are open"), func() bool { return r.Counters().OpenRequests == requests })
 }
 
 // lastRecord returns the newest record of the service blue, once no request is open.

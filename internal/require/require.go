@@ -36,6 +36,27 @@ func NoError(t testing.TB, err error) {
 	}
 }
 
+// Eventually polls a condition, and ends the test if it does not hold within two minutes. The limit
+// only guards against hangs, and suits a loaded machine.
+func Eventually(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+// NotApplicableMark is in the message of a skip that nobody needs to act on.
+const NotApplicableMark = "not applicable: "
+
+// NotApplicable skips a test that no change to the machine would let run. The runner does not list
+// such skips.
+func NotApplicable(t testing.TB, reason string) {
+	t.Helper()
+	t.Skip(NotApplicableMark + reason)
+}
+
 // Root needs the effective user to be root.
 func Root(t testing.TB) {
 	t.Helper()

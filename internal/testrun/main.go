@@ -2,7 +2,7 @@
 //
 // It reads each test's tier and needs from the source, groups the tests into units, and runs each
 // unit with go test where it belongs: in a test machine, as root, or as the caller. A unit passes
-// only if all of its tests have reported a result, and every skipped test is printed.
+// only if all of its tests have reported a result, and skipped tests are printed.
 //
 // With -resume it records when each unit passed, leaves out those that have passed on the same
 // source, and starts with the stalest. docs/develop/testing.md is its manual.

@@ -151,7 +151,9 @@ func (r *runner) report(u *unit, events []event, other string) {
 			failures.WriteString(e.Output)
 		}
 		if top, _, _ := strings.Cut(e.Test, "/"); e.Action == "skip" && slices.Contains(u.tests, top) {
-			fmt.Fprintf(&notes, "     skipped %s: %s\n", e.Test, lastLine[e.Test])
+			if !strings.Contains(lastLine[e.Test], require.NotApplicableMark) {
+				fmt.Fprintf(&notes, "     skipped %s: %s\n", e.Test, lastLine[e.Test])
+			}
 		} else if !strings.HasPrefix(line, "--- ") {
 			lastLine[e.Test] = line
 		}

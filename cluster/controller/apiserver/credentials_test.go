@@ -16,9 +16,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller/auth/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/auth/user/usertest"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/usecase"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -54,7 +56,7 @@ func servePeople(t *testing.T) (p people) {
 	node := newTalkative(t)
 	for id, name := range map[string]string{red: "red", yellow: "yellow"} {
 		_, err := node.CreateTenant(t.Context(), usecase.TenantRequest{ID: id, Name: name})
-		must(t, err)
+		require.NoError(t, err)
 	}
 	p.db = node.db
 	p.Server, p.client = serve(t, node, newMemory(), true)
@@ -84,13 +86,13 @@ func TestTokenReplacesCertificate(t *testing.T) {
 func TestConnectionDoesNotOutliveItsCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		authority, err := certs.NewAuthority("test", time.Hour)
-		must(t, err)
+		require.NoError(t, err)
 		pair, err := authority.Issue(certs.User("someone", red))
-		must(t, err)
+		require.NoError(t, err)
 		s, conn := New(Config{ClientCAs: authority.Pool()}), &connection{}
 		peer := &tls.ConnectionState{PeerCertificates: []*x509.Certificate{pair.TLS().Leaf}}
 		_, err = s.verify(conn, peer)
-		must(t, err)
+		require.NoError(t, err)
 		time.Sleep(time.Hour + time.Minute)
 		if leaf, err := s.verify(conn, peer); leaf == nil || err == nil || !strings.Contains(err.Error(), "expired") {
 			t.Errorf("after the chain has expired: %v", err)
@@ -122,8 +124,7 @@ func TestRunningRequestsEndWithinFiveSeconds(t *testing.T) {
 						ended <- struct{}{}
 					}()
 				}
-				_, err := p.db.Update(t.Context(), func(tx store.Tx) error { return test.change(tx, p.ann) })
-				must(t, err)
+				looptest.Write(t, p.db, func(tx store.Tx) error { return test.change(tx, p.ann) })
 				time.Sleep(5 * time.Second)
 				if want := map[bool]int{true: 2}[test.ends]; len(ended) != want {
 					t.Errorf("%d watches have ended, want %d", len(ended), want)
@@ -183,7 +184,7 @@ func TestAnonymousRequestsAreBounded(t *testing.T) {
 			for range n {
 				body, w := io.Pipe()
 				request, err := http.NewRequestWithContext(t.Context(), "POST", "https://controller"+api.JoinPath, body)
-				must(t, err)
+				require.NoError(t, err)
 				t.Cleanup(func() { _ = w.Close() })
 				go func() {
 					if answer, err := c.Do(request); err == nil {

@@ -5,16 +5,13 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestMissingTenantNamesTheMemoryStore(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	for _, volatile := range []bool{false, true} {
 		c, err := usecase.New(usecase.Config{Store: db, Volatile: volatile})
 		require.NoError(t, err)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 func fetch(t *testing.T, c *http.Client, method, path, body string) (int, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, "https://controller"+path, strings.NewReader(body))
-	must(t, err)
+	require.NoError(t, err)
 	request.Header.Set("Content-Type", "application/json")
 	answer, err := c.Do(request)
 	if err != nil {
@@ -28,7 +29,7 @@ func fetch(t *testing.T, c *http.Client, method, path, body string) (int, string
 	}
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	must(t, err)
+	require.NoError(t, err)
 	return answer.StatusCode, string(text)
 }
 

@@ -17,13 +17,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/auth/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/auth/user"
 	"github.com/ciaocloud/ciao/cluster/controller/data/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/cluster/stream/streamtest"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -39,17 +40,14 @@ const talkativeNode = "11111111-1111-4111-8111-111111111111"
 
 func newTalkative(t *testing.T) *talkative {
 	t.Helper()
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	must(t, err)
-	t.Cleanup(func() { must(t, db.Close()) })
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	db := looptest.Open(t)
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return state.Instances.Create(tx, cluster.Instance{
 			ID: "22222222-2222-4222-8222-222222222222", Name: "web", Tenant: "red", Kind: cluster.KindContainer, Node: talkativeNode, State: cluster.Active, Desired: cluster.WantActive,
 		})
 	})
-	must(t, err)
 	service, err := usecase.New(usecase.Config{Store: db, Address: "controller:8889"})
-	must(t, err)
+	require.NoError(t, err)
 	link := &talkative{service, db, make(chan time.Duration, 1)}
 	service.Attach(link)
 	return link
@@ -154,9 +152,9 @@ func serveTalkative(t *testing.T, node *talkative, network *memory, http2 bool) 
 func serve(t *testing.T, node *talkative, network *memory, http2 bool) (*Server, func(tenant string) *http.Client) {
 	t.Helper()
 	authority, err := certs.NewAuthority("test", 0)
-	must(t, err)
+	require.NoError(t, err)
 	web, err := authority.Issue(certs.Web("controller"))
-	must(t, err)
+	require.NoError(t, err)
 	server := New(Config{
 		Controller:  node.Controller,
 		Audit:       audit.New(node.db, nil),
@@ -170,13 +168,13 @@ func serve(t *testing.T, node *talkative, network *memory, http2 bool) (*Server,
 	go func() { stopped <- server.Run(ctx, network) }()
 	t.Cleanup(func() {
 		stop()
-		must(t, <-stopped)
+		require.NoError(t, <-stopped)
 	})
 	return server, func(tenant string) *http.Client {
 		config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: authority.Pool()}
 		if tenant != "" {
 			pair, err := authority.Issue(certs.User("someone", tenant))
-			must(t, err)
+			require.NoError(t, err)
 			config.Certificates = []tls.Certificate{*pair.TLS()}
 		}
 		transport := &http.Transport{DialContext: network.dial, ForceAttemptHTTP2: http2, TLSClientConfig: config}
@@ -185,21 +183,14 @@ func serve(t *testing.T, node *talkative, network *memory, http2 bool) (*Server,
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // ask begins a request that ends with the returned function.
 func ask(t *testing.T, c *http.Client, path string) (answer *http.Response, leave func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://controller"+path, nil)
-	must(t, err)
+	require.NoError(t, err)
 	answer, err = c.Do(request)
-	must(t, err)
+	require.NoError(t, err)
 	return answer, func() {
 		cancel()
 		_ = answer.Body.Close()

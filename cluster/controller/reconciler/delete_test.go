@@ -6,15 +6,15 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestDeleteListsOnlyVolumesWithoutDataOnTheNode(t *testing.T) {
 	db := openRows(t, memstore.New())
-	_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
+	looptest.Write(t, db, func(tx store.Tx) (err error) {
 		for _, v := range []cluster.Volume{
 			{ID: "new", Instance: "i"},
 			{ID: "made-elsewhere", Instance: "i", Made: true, Node: "other"},
@@ -28,7 +28,6 @@ func TestDeleteListsOnlyVolumesWithoutDataOnTheNode(t *testing.T) {
 		}
 		return err
 	})
-	require.NoError(t, err)
 	command := newDelete(db.Latest(), "here", "i", 1, 0)
 	if slices.Sort(command.Unused); !command.Listed || !slices.Equal(command.Unused, []string{"made-elsewhere", "new"}) {
 		t.Errorf("got %+v", command)

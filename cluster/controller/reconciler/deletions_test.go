@@ -10,23 +10,22 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	copies "github.com/ciaocloud/ciao/cluster/controller/data/subject"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestWhatNodesAreToldToKeep(t *testing.T) {
 	db, day := openRows(t, memstore.New()), retention(24*time.Hour)
-	_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
+	looptest.Write(t, db, func(tx store.Tx) (err error) {
 		for _, i := range []cluster.Instance{{ID: "plain"}, {ID: "purged", Purge: true}, {ID: "of-job", Job: "j"}, {ID: "unreplaced", State: cluster.Stopped}} {
 			i.Kind = cluster.KindContainer
 			err = errors.Join(err, state.Instances.Put(tx, i))
 		}
 		return err
 	})
-	require.NoError(t, err)
 	for id, want := range map[string]retention{"plain": day, "unknown": day, "purged": 0, "of-job": 0} {
 		if got := day.ofInstance(db.Latest(), "", id).Period(); got != time.Duration(want) || !retention(0).ofInstance(db.Latest(), "", id).Purge {
 			t.Errorf("%s is kept for %s", id, got)
@@ -45,8 +44,7 @@ func TestDeletionOnALostNode(t *testing.T) {
 	db, day := openRows(t, memstore.New()), retention(24*time.Hour)
 	change := func(change func(store.Tx) error) {
 		t.Helper()
-		_, err := db.Update(t.Context(), change)
-		require.NoError(t, err)
+		looptest.Write(t, db, change)
 	}
 	v := cluster.Volume{ID: uuid.NewString(), Name: "data", Tenant: uuid.NewString(), Node: "lost", Made: true}
 	onOldNode := cluster.Volume{ID: uuid.NewString(), Tenant: v.Tenant, Node: "old", Made: true}
@@ -80,11 +78,10 @@ func TestVolumeThatItsNodeHasNotKeptGetsAnEvent(t *testing.T) {
 		events int
 	}{{cluster.Volume{Made: true}, 1}, {cluster.Volume{}, 0}, {cluster.Volume{Made: true, Purge: true}, 0}} {
 		db := openRows(t, memstore.New())
-		_, err := db.Update(t.Context(), func(tx store.Tx) error {
+		looptest.Write(t, db, func(tx store.Tx) error {
 			err := state.Nodes.Put(tx, cluster.Node{ID: "full", Features: cluster.Features()})
 			return errors.Join(err, retention(time.Hour).recordVolume(tx, "", test.volume, "full"))
 		})
-		require.NoError(t, err)
 		if got := state.Events.Len(db.Latest()); got != test.events {
 			t.Errorf("%+v: got %d events", test.volume, got)
 		}
@@ -96,8 +93,7 @@ func TestBackupDoesNotShortenTheRetentionOfAReturnedCopy(t *testing.T) {
 	db := openRows(t, memstore.New())
 	i := cluster.Instance{ID: uuid.NewString(), Kind: cluster.KindVM, Node: "new", State: cluster.Active}
 	b := cluster.Backup{ID: uuid.NewString(), State: cluster.CopyReady, Subject: cluster.Subject{Instance: &i}, Parts: []cluster.Part{{Role: cluster.PartRootDisk}}}
-	_, err := db.Update(t.Context(), func(tx store.Tx) error { return errors.Join(state.Instances.Put(tx, i), state.Backups.Put(tx, b)) })
-	require.NoError(t, err)
+	looptest.Write(t, db, func(tx store.Tx) error { return errors.Join(state.Instances.Put(tx, i), state.Backups.Put(tx, b)) })
 	if got := retention(0).ofInstance(db.Latest(), "returned", i.ID).Period(); got != copies.KeepUnreplaced {
 		t.Errorf("kept for %s, want %s", got, copies.KeepUnreplaced)
 	}
@@ -109,10 +105,9 @@ func TestOldCopyOfAnInstanceIsDeletedForItsRestore(t *testing.T) {
 	i := cluster.Instance{ID: uuid.NewString(), Kind: cluster.KindVM, Node: "back", State: cluster.Scheduled, Generation: 2, Restoring: "r"}
 	for _, bound := range []bool{false, true} {
 		i.Bound = bound
-		_, err := db.Update(t.Context(), func(tx store.Tx) error {
+		looptest.Write(t, db, func(tx store.Tx) error {
 			return errors.Join(state.Instances.Put(tx, i), state.Restores.Put(tx, cluster.Restore{ID: "r"}))
 		})
-		require.NoError(t, err)
 		kept := retention(0).ofInstance(db.Latest(), "back", i.ID).Period()
 		if old := supersededByRestore(db.Latest(), i, "back"); old == bound || old != (kept > cluster.DefaultKeepDeleted) {
 			t.Errorf("bound %t: superseded %t, kept for %s", bound, old, kept)
@@ -124,7 +119,7 @@ func TestOnlyCopiesOnAFormerNodeAreSuperseded(t *testing.T) {
 	db, day := openRows(t, memstore.New()), retention(24*time.Hour)
 	v := cluster.Volume{ID: uuid.NewString(), Tenant: uuid.NewString(), Node: "new", Made: true}
 	i := cluster.Instance{ID: uuid.NewString(), Tenant: v.Tenant, Kind: cluster.KindVM, Node: "new"}
-	_, err := db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		err := errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: v.Tenant, Name: "blue"}), state.Volumes.Put(tx, v), state.Instances.Put(tx, i))
 		for _, node := range []string{"new", "returned"} {
 			kept := &payload.Kept{Deletion: uuid.NewString(), Parts: []payload.KeptPart{{ID: "root"}}}
@@ -134,7 +129,6 @@ func TestOnlyCopiesOnAFormerNodeAreSuperseded(t *testing.T) {
 		}
 		return err
 	})
-	require.NoError(t, err)
 	for d := range state.Deletions.All(db.Latest()) {
 		if d.Superseded != (d.Node == "returned") {
 			t.Errorf("the deletion is %+v", d)
@@ -148,12 +142,11 @@ func TestOnlyCopiesOnAFormerNodeAreSuperseded(t *testing.T) {
 func TestTenantIsToldOfDataThatWasNotKept(t *testing.T) {
 	db := openRows(t, memstore.New())
 	i := cluster.Instance{ID: uuid.NewString(), Tenant: uuid.NewString(), Kind: cluster.KindVM, Node: "full"}
-	_, err := db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		report := payload.InstanceReport{Instance: i.ID, Kept: &payload.Kept{Deletion: uuid.NewString()}}
 		return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: i.Tenant, Name: "blue"}), state.Instances.Put(tx, i),
 			retention(time.Hour).recordInstance(tx, i.Node, report))
 	})
-	require.NoError(t, err)
 	events := slices.Collect(state.Events.All(db.Latest()))
 	if len(events) != 1 || events[0].Reason != "DataPurged" || events[0].Tenant != i.Tenant || state.Deletions.Len(db.Latest()) != 0 {
 		t.Errorf("got %+v, want one warning and no deletion", events)

@@ -5,21 +5,18 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestVerdictsAreRecorded(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	i := cluster.Instance{ID: "i", Name: "web", Tenant: "t", Node: "node", Subnet: "s", Service: "v", State: cluster.Active, Desired: cluster.WantActive, Generation: 2, Restarts: 1}
 	i.Spec.Health = &cluster.Health{Command: []string{"true"}}
-	_, err = db.Update(t.Context(), func(tx store.Tx) error { return state.Instances.Put(tx, i) })
-	require.NoError(t, err)
+	looptest.Write(t, db, func(tx store.Tx) error { return state.Instances.Put(tx, i) })
 	r, err := New(Config{Store: db})
 	require.NoError(t, err)
 	n, other, run := newNetwork(new(dueNetworks)), newNetwork(new(dueNetworks)), runOf(i)
@@ -83,9 +80,7 @@ func TestVerdictsAreRecorded(t *testing.T) {
 
 // An older agent stores no probes or services, and its successor starts from what it has stored.
 func TestUpgradedAgentIsConfiguredAgain(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	r, err := New(Config{Store: db})
 	require.NoError(t, err)
 	n, sent := newNetwork(new(dueNetworks)), &wanted{body: payload.CNCI{Revision: 7, Probes: []payload.Probe{{Instance: "i"}}}}
@@ -101,13 +96,10 @@ func TestUpgradedAgentIsConfiguredAgain(t *testing.T) {
 
 // An older agent drops the headers, also from the configuration that it stores for its successor.
 func TestProbeWithoutItsHeadersDoesNotCount(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	i := cluster.Instance{ID: "i", Name: "web", Tenant: "t", Node: "node", Subnet: "s", State: cluster.Active, Desired: cluster.WantActive}
 	i.Spec.Health = &cluster.Health{Port: 80, Path: "/", Headers: map[string]string{"Host": "shop.test"}}
-	_, err = db.Update(t.Context(), func(tx store.Tx) error { return state.Instances.Put(tx, i) })
-	require.NoError(t, err)
+	looptest.Write(t, db, func(tx store.Tx) error { return state.Instances.Put(tx, i) })
 	r, err := New(Config{Store: db})
 	require.NoError(t, err)
 	n := newNetwork(new(dueNetworks))

@@ -9,8 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/cluster/network/ipam"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -80,9 +79,7 @@ func TestStandInDoesNotTrustInstancesOfTheDeadNode(t *testing.T) {
 
 // A new leader may send a configuration before it notices that its scheduler is dead.
 func TestConfigurationIsRepeatedAtOnceThroughANewScheduler(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	r, err := New(Config{Store: db})
 	require.NoError(t, err)
 	now, n := time.Now(), newNetwork(new(dueNetworks))

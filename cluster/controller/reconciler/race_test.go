@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
@@ -27,7 +28,7 @@ func TestTwoLeadersDoNotSplitAGroup(t *testing.T) {
 			memory := memstore.New()
 			one := openRows(t, memory)
 			ids := [2]string{uuid.NewString(), uuid.NewString()}
-			_, err := one.Update(t.Context(), func(tx store.Tx) error {
+			looptest.Write(t, one, func(tx store.Tx) error {
 				for _, id := range ids {
 					member := cluster.Instance{ID: id, Name: id, Tenant: "red", Spec: cluster.WorkloadSpec{Requirements: test.needs},
 						State: cluster.Pending, Desired: cluster.WantActive, Generation: 1}
@@ -37,9 +38,6 @@ func TestTwoLeadersDoNotSplitAGroup(t *testing.T) {
 				}
 				return state.Usages.Put(tx, state.UsageRow{Tenant: "red"})
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
 			other := openRows(t, memory)
 			record := func(tx store.Tx, k int) error {
 				r := &Reconciler{}
@@ -48,7 +46,7 @@ func TestTwoLeadersDoNotSplitAGroup(t *testing.T) {
 				return err
 			}
 			attempts := 0
-			_, err = one.Update(t.Context(), func(tx store.Tx) error {
+			_, err := one.Update(t.Context(), func(tx store.Tx) error {
 				err := record(tx, 0)
 				if attempts++; attempts == 1 { // the other is quicker
 					_, raced := other.Update(t.Context(), func(tx store.Tx) error { return record(tx, 1) })

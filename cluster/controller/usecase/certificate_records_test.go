@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -31,11 +31,7 @@ func init() {
 // twoControllers share a store and a CA, and each has its own revocation list.
 func twoControllers(t *testing.T) (one, other *Controller) {
 	t.Helper()
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	authority, err := certs.NewAuthority("test", 0)
 	if err != nil {
 		t.Fatal(err)

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -21,9 +21,7 @@ import (
 func TestConcurrentRevocationsAreMerged(t *testing.T) {
 	for name, counts := range map[string][]int{"equal numbers": {1, 1}, "the first is ahead": {3, 1}, "the second is ahead": {1, 3}} {
 		t.Run(name, func(t *testing.T) {
-			db, err := memstore.Open(t.Context(), state.Schema(), nil)
-			require.NoError(t, err)
-			defer db.Close()
+			db := looptest.Open(t)
 			authority, err := certs.NewAuthority("test", 0)
 			require.NoError(t, err)
 			watch := func() (*certs.Revocations, string) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/blob"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -34,9 +34,7 @@ func (b *interrupted) Append(id string, offset, limit int64, r io.Reader) (int64
 
 func withImages(t *testing.T) (*Controller, *interrupted) {
 	t.Helper()
-	db, err := memstore.New().Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	db := looptest.Open(t)
 	files, err := blob.Open(t.TempDir())
 	require.NoError(t, err)
 	blobs := &interrupted{Blobs: files, beforeSweep: func() {}, afterAppend: func() {}}

@@ -8,9 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -36,11 +35,7 @@ func (l *revocationList) set(text string) { l.text.Store(&text) }
 func TestRevocationsAreTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		db, err := memstore.Open(ctx, state.Schema(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
+		db := looptest.Open(t)
 		list := &revocationList{}
 		r, err := reconciler.New(reconciler.Config{Store: db, Revocations: list})
 		if err != nil {

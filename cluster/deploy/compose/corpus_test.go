@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 var (
@@ -22,7 +24,7 @@ var (
 // compares commands and environments with those of docker-compose config.
 func TestProjects(t *testing.T) {
 	if *projects == "" {
-		t.Skip("it needs -projects")
+		require.NotApplicable(t, "it needs -projects")
 	}
 	paths, _ := filepath.Glob(filepath.Join(*projects, "*", "*compose.y*ml"))
 	environ := []string{"HOME=" + os.Getenv("HOME")}

@@ -63,12 +63,12 @@ func TestSubnetsWithEqualAndCrossedAddresses(t *testing.T) {
 	}
 
 	var log bytes.Buffer
-	networktest.Eventually(t, "the log of requests", func() bool {
+	require.Eventually(t, "the log of requests", func() bool {
 		log.Reset()
 		require.NoError(t, n.host.Requests(t.Context(), "red", 10, &log))
 		return strings.Count(log.String(), "\n") == 3 && strings.Count(log.String(), `"client":"192.0.2.1","method":"POST","host":"red.test"`) == 3
 	})
-	networktest.Eventually(t, "the metrics", func() bool {
+	require.Eventually(t, "the metrics", func() bool {
 		page := httptest.NewRecorder()
 		metrics.Handler(n.host.Metrics).ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/", nil))
 		return strings.Contains(page.Body.String(), `ciao_ingress_responses_total{class="2xx"} 9`)
@@ -122,7 +122,7 @@ func TestProxyIsConfined(t *testing.T) {
 	}
 	log := filepath.Join(n.config.Directory, "proxy.log")
 	require.NoError(t, os.Truncate(log, 1<<20))
-	networktest.Eventually(t, "the rotation of its log", func() bool {
+	require.Eventually(t, "the rotation of its log", func() bool {
 		now, err1 := os.Stat(log)
 		old, err2 := os.Stat(log + ".1")
 		return err1 == nil && err2 == nil && now.Size() < 1<<20 && old.Size() >= 1<<20
@@ -149,7 +149,7 @@ func TestProxyIsConfined(t *testing.T) {
 		})
 	}
 	probes.Wait()
-	networktest.Eventually(t, "the former route's port to close", func() bool { return !connects(space, link, 0, "172.16.0.2:8080", time.Second) })
+	require.Eventually(t, "the former route's port to close", func() bool { return !connects(space, link, 0, "172.16.0.2:8080", time.Second) })
 }
 
 func TestIsolatedNodeServesInItsOwnNamespace(t *testing.T) {
@@ -189,7 +189,7 @@ func TestLinkWaitsForItsSubnet(t *testing.T) {
 		t.Errorf("the open request got %q", got)
 	}
 	space := networktest.OpenSpace(t, n.proxyNamespace())
-	networktest.Eventually(t, "the end of the proxy and its link", func() bool { return len(n.proxies()) == 0 && space.IP("link show type veth") == "" })
+	require.Eventually(t, "the end of the proxy and its link", func() bool { return len(n.proxies()) == 0 && space.IP("link show type veth") == "" })
 	if got := post(n.client(false), n.address, "red.test", "/"); !strings.Contains(got, "EOF") && !strings.Contains(got, "reset") &&
 		!strings.Contains(got, "closed") && !strings.Contains(got, "broken pipe") {
 		t.Errorf("without a proxy, a request got %q", got)
@@ -237,7 +237,7 @@ func TestHungProxyIsReplaced(t *testing.T) {
 	n.leader().works(enabled(site("red", 9, i)))
 	require.NoError(t, n.proxies()[0].Signal(unix.SIGSTOP))
 	client := n.client(false)
-	networktest.Eventually(t, "a successor", func() bool { return post(client, n.address, "red.test", "/") == i.Name })
+	require.Eventually(t, "a successor", func() bool { return post(client, n.address, "red.test", "/") == i.Name })
 }
 
 func TestUpgradeFailsNoRequest(t *testing.T) {
@@ -266,7 +266,7 @@ func TestUpgradeFailsNoRequest(t *testing.T) {
 	}
 	more := func() {
 		from := requests.Load()
-		networktest.Eventually(t, "more requests", func() bool { return requests.Load() > from+200 })
+		require.Eventually(t, "more requests", func() bool { return requests.Load() > from+200 })
 	}
 	more()
 	first := n.proxies()[0]
@@ -276,7 +276,7 @@ func TestUpgradeFailsNoRequest(t *testing.T) {
 	n.launch()
 	l = n.leader()
 	l.works(state)
-	networktest.Eventually(t, "the first proxy to drain", func() bool {
+	require.Eventually(t, "the first proxy to drain", func() bool {
 		log, _ := os.ReadFile(filepath.Join(n.config.Directory, "proxy.log"))
 		return strings.Contains(string(log), "finishes its connections")
 	})
@@ -290,7 +290,7 @@ func TestUpgradeFailsNoRequest(t *testing.T) {
 	if got := <-answer; got != slow.Name {
 		t.Errorf("the open request got %q", got)
 	}
-	networktest.Eventually(t, "the first proxy to end", func() bool { return !first.Alive() })
+	require.Eventually(t, "the first proxy to end", func() bool { return !first.Alive() })
 	l.await("the end of the drain", func(s routing.Status) bool { return len(s.Busy) == 0 })
 	more()
 }
@@ -346,7 +346,7 @@ func TestRebootedNodeServesWithoutALeader(t *testing.T) {
 	n.launch()
 	i = n.instance("red", 2)
 	client := n.client(false)
-	networktest.Eventually(t, "the route", func() bool { return post(client, n.address, "red.test", "/") == i.Name })
+	require.Eventually(t, "the route", func() bool { return post(client, n.address, "red.test", "/") == i.Name })
 
 	l = n.leader()
 	l.send(state)
@@ -394,7 +394,7 @@ func TestRemovalLeavesNothing(t *testing.T) {
 		if left := n.machine.IP("addr") + own.IP("link") + own.Run("nft", "list tables"); strings.Contains(left, "ingress") {
 			t.Errorf("this is left:\n%s", left)
 		}
-		networktest.Eventually(t, "a free port", func() bool { return !connects(n.Space, "", 0, n.address+":443", networktest.Arrival) })
+		require.Eventually(t, "a free port", func() bool { return !connects(n.Space, "", 0, n.address+":443", networktest.Arrival) })
 	}
 	enable := func() (proxy string) {
 		state := enabled(site("red", 9, i))
@@ -462,7 +462,7 @@ func (n *node) hasFloating() bool { return strings.Contains(n.machine.IP("addr")
 // awaitFloating polls slowly, because each look starts a program.
 func (n *node) awaitFloating(what string, want bool) {
 	n.t.Helper()
-	networktest.Eventually(n.t, what, func() bool {
+	require.Eventually(n.t, what, func() bool {
 		time.Sleep(100 * time.Millisecond)
 		return n.hasFloating() == want
 	})
@@ -473,7 +473,7 @@ func TestFloatingAddressHasOneHolder(t *testing.T) {
 	a, b := lan.node(false), lan.node(false)
 	reaches := func(n *node) {
 		t.Helper()
-		networktest.Eventually(t, "the client to reach "+n.name, func() bool {
+		require.Eventually(t, "the client to reach "+n.name, func() bool {
 			return connects(lan.Space, "", 0, floating.String()+":80", time.Second) &&
 				strings.Contains(lan.IP("neigh show "+floating.String()), n.machine.Link("eth0").HardwareAddr.String())
 		})

@@ -348,7 +348,7 @@ func (l *leader) send(state routing.State) {
 
 func (l *leader) await(what string, wanted func(routing.Status) bool) (status routing.Status) {
 	l.t.Helper()
-	networktest.Eventually(l.t, what, func() bool {
+	require.Eventually(l.t, what, func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		status = l.status

@@ -46,7 +46,7 @@ func TestAliases(t *testing.T) {
 	m := newMachine(t)
 	red := m.tenant("red", 7201)
 	db, job, blog, outsider := red.backend(2), red.instance(3), red.instance(4), red.instance(5)
-	networktest.Eventually(t, "dnsmasq", func() bool { return job.ask("web-5", dns.TypeA)[0] == "172.16.0.5" })
+	require.Eventually(t, "dnsmasq", func() bool { return job.ask("web-5", dns.TypeA)[0] == "172.16.0.5" })
 	kept := job.dialDNS("udp", red.subnet.Gateway) // as nginx keeps its socket
 	if got := lookUp(kept, "db", dns.TypeA); got != "NXDOMAIN" {
 		t.Errorf("without a project: %s", got)

@@ -142,7 +142,7 @@ func TestBalancer(t *testing.T) {
 	fromA, fromB := "red-2 172.16.0.1", "red-3 172.16.0.1"
 
 	t.Run("the name has only the virtual address", func(t *testing.T) {
-		networktest.Eventually(t, "the name", func() bool { return client.ask("web", dns.TypeA)[0] == virtual })
+		require.Eventually(t, "the name", func() bool { return client.ask("web", dns.TypeA)[0] == virtual })
 		for _, name := range []string{"web", "web.red.ciao"} {
 			if got := client.ask(name, dns.TypeAAAA); got[0] != "NOERROR" {
 				t.Errorf("AAAA of %s: %v", name, got)
@@ -176,7 +176,7 @@ func TestBalancer(t *testing.T) {
 		}
 		before := dropped()
 		m.host.Do(sendUDP(networktest.HostAddress, netip.MustParseAddr(virtual), []byte("probe")))
-		networktest.Eventually(t, "the CNCI drops it", func() bool { return dropped() > before })
+		require.Eventually(t, "the CNCI drops it", func() bool { return dropped() > before })
 	})
 	t.Run("a removed backend keeps TCP connections and loses UDP flows", func(t *testing.T) {
 		red.balance(network.Service{}, a)
@@ -251,9 +251,9 @@ func TestBalancer(t *testing.T) {
 		}
 		red.wanted.Services, red.wanted.Mappings = nil, nil
 		red.configure()
-		networktest.Eventually(t, "an instance's MAC", cached(network.MACOf(netip.MustParseAddr(virtual))))
+		require.Eventually(t, "an instance's MAC", cached(network.MACOf(netip.MustParseAddr(virtual))))
 		red.balance(network.Service{}, a)
-		networktest.Eventually(t, "the gateway's MAC", cached(network.MACOf(red.subnet.Gateway)))
+		require.Eventually(t, "the gateway's MAC", cached(network.MACOf(red.subnet.Gateway)))
 	})
 }
 

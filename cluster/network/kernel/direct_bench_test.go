@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
 	"github.com/ciaocloud/ciao/cluster/network/securitygroup"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // volume is what one transfer moves: little, so that whatever else the machine does meets either
@@ -156,7 +157,7 @@ func byHand(b *testing.B, l *lan) (from, to *networktest.Space) {
 		guest.IP("link set eth0 up")
 		made = append(made, guest)
 	}
-	networktest.Eventually(b, "the network made by hand", func() bool {
+	require.Eventually(b, "the network made by hand", func() bool {
 		_, err := made[0].Try("ping", "-c", "1", "-W", "1", "172.16.0.3")
 		return err == nil
 	})

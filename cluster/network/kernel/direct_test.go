@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // datagram is a frame of an instance for a neighbour.
@@ -100,7 +101,7 @@ func TestFramesGoStraightToTheirNode(t *testing.T) {
 		heir := red1.port(3)
 		heir.Run("sh", "-c", "echo 1 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip link set eth0 up")
 		wire := networktest.Listen(t, heir.Space, "eth0")
-		networktest.Eventually(t, "it gets a frame", func() bool {
+		require.Eventually(t, "it gets a frame", func() bool {
 			wires[one].Send(datagram(one, heir, "for the heir"))
 			return wire.Sees("for the heir", 100*time.Millisecond)
 		})
@@ -178,7 +179,7 @@ func TestFormerPeersAreStrangers(t *testing.T) {
 	spread(red1)
 	before := m1.drops(network.Stranger)
 	m2.space().Do(sendUDP(m2.facts.Underlay, m1.facts.Underlay, forged("from a former peer")))
-	networktest.Eventually(t, "the counter of strangers", func() bool { return m1.drops(network.Stranger) == before+1 })
+	require.Eventually(t, "the counter of strangers", func() bool { return m1.drops(network.Stranger) == before+1 })
 	control.Send(datagram(other, one, "control"))
 	if in.SeesBefore("control", "from a former peer") {
 		t.Error("it arrived")
@@ -206,7 +207,7 @@ func TestPeersOfOneNetworkAreStrangersInAnother(t *testing.T) {
 	}
 	before := m1.drops(network.Stranger)
 	inject(4402, "into another network")
-	networktest.Eventually(t, "the counter", func() bool { return m1.drops(network.Stranger) == before+1 })
+	require.Eventually(t, "the counter", func() bool { return m1.drops(network.Stranger) == before+1 })
 	farControl.Send(datagram(control, victim, "control"))
 	if far.SeesBefore("control", "into another network") {
 		t.Error("it arrived")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/network"
-	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestEcho(t *testing.T) {
@@ -26,8 +26,8 @@ func TestEcho(t *testing.T) {
 		{"open again, without fragments", "ip frag-off & 0x3fff != 0", nil, [2]int{2, 3}},
 	} {
 		l.Run("nft", "flush chain bridge guard from; add rule bridge guard from "+c.drops+" drop")
-		networktest.Eventually(t, c.name, func() bool { return errors.Is(m2.node.Echo(t.Context(), m1.facts.Underlay), c.want) })
-		networktest.Eventually(t, c.name+", in a round", func() bool {
+		require.Eventually(t, c.name, func() bool { return errors.Is(m2.node.Echo(t.Context(), m1.facts.Underlay), c.want) })
+		require.Eventually(t, c.name+", in a round", func() bool {
 			echoes := []network.Echo{{Peer: m1.facts.Underlay, Sent: 2}, {Peer: m1.facts.Underlay, Size: 1500, Sent: 3}}
 			return m2.node.Echoes(t.Context(), echoes, 100*time.Millisecond) == nil && [2]int{echoes[0].Answered, echoes[1].Answered} == c.answers
 		})

@@ -58,7 +58,7 @@ func TestExceptionsOpenOnlyPublishedPorts(t *testing.T) {
 	far.configure()
 	for address, space := range map[string]*networktest.Space{a1: m1.host.Space, a2: m2.host.Space, "192.0.2.1": l.Space} {
 		space.Start("busybox", "nc", "-ll", "-p", "5432", "-e", "echo", "database")
-		networktest.Eventually(t, "a database at "+address, func() bool { return asks(l.Space, address, "5432") != "" })
+		require.Eventually(t, "a database at "+address, func() bool { return asks(l.Space, address, "5432") != "" })
 	}
 	to := func(address string, port uint16, udp bool) network.Destination {
 		return network.Destination{Address: netip.MustParseAddr(address), Port: network.MachinePort{Number: port, UDP: udp}}
@@ -78,7 +78,7 @@ func TestExceptionsOpenOnlyPublishedPorts(t *testing.T) {
 		"its own port":           func() bool { return asks(neighbour.Space, a1, "16005") == neighbour.id },
 		"UDP from the LAN":       func() bool { return echoes(l.Space, a2, "8080") },
 	} {
-		networktest.Eventually(t, what, works)
+		require.Eventually(t, what, works)
 	}
 
 	near.wanted.Exceptions.Destinations[1] = to(a2, 16006, false)
@@ -117,7 +117,7 @@ func TestCNCIsOfOneMachineReachEachOthersPublishedPorts(t *testing.T) {
 	far.wanted.Endpoints[0].Ports = []network.EndpointPort{{Published: 8080, Port: 80}, {Published: 5353, Port: 53, UDP: true}}
 	far.configure()
 	m.host.Start("busybox", "nc", "-ll", "-p", "5432", "-e", "echo", "database")
-	networktest.Eventually(t, "a database on the machine", func() bool { return asks(l.Space, address, "5432") != "" })
+	require.Eventually(t, "a database on the machine", func() bool { return asks(l.Space, address, "5432") != "" })
 	machine := network.WayOutRange.Addr().Next()
 	sibling := machine.Next().Next() // the second CNCI
 	near.wanted.Exceptions = &network.Exceptions{Siblings: []network.Destination{
@@ -127,8 +127,8 @@ func TestCNCIsOfOneMachineReachEachOthersPublishedPorts(t *testing.T) {
 		{Address: machine, Port: network.MachinePort{Number: 5432}},
 	}}
 	near.configure()
-	networktest.Eventually(t, "TCP", func() bool { return asks(client.Space, address, "8080") == server.id })
-	networktest.Eventually(t, "UDP", func() bool { return echoes(client.Space, address, "5353") })
+	require.Eventually(t, "TCP", func() bool { return asks(client.Space, address, "8080") == server.id })
+	require.Eventually(t, "UDP", func() bool { return echoes(client.Space, address, "5353") })
 	var probes sync.WaitGroup // each waits for its time-out
 	for _, port := range []string{"80", "5432"} {
 		probes.Go(func() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 var lent = netip.MustParsePrefix("198.51.100.16/28")
@@ -33,7 +34,7 @@ func (i *instance) serve() { i.answer("80", i.id) }
 // answer has an instance answer each TCP connection to a port.
 func (i *instance) answer(port, text string) {
 	i.Start("busybox", "nc", "-ll", "-p", port, "-e", "echo", text)
-	networktest.Eventually(i.tenant.t, i.id+" serves", func() bool {
+	require.Eventually(i.tenant.t, i.id+" serves", func() bool {
 		out, err := i.Try("busybox", "nc", "-w", "1", "127.0.0.1", port)
 		return err == nil && strings.TrimSpace(out) == text
 	})
@@ -207,7 +208,7 @@ func TestConnectionsEndWithTheirHost(t *testing.T) {
 	red2, red3 := red.instance(2), red.instance(3)
 	for k, i := range []*instance{red2, red3} {
 		i.Start("busybox", "nc", "-ll", "-p", "22", "-e", "sleep", "60")
-		networktest.Eventually(t, i.id+" listens", func() bool {
+		require.Eventually(t, i.id+" listens", func() bool {
 			_, err := i.Try("grep", "-qE", ":0016 .* 0A ", "/proc/net/tcp", "/proc/net/tcp6")
 			return err == nil
 		})
@@ -250,7 +251,7 @@ func TestLoginPort(t *testing.T) {
 		out, _ := m.host.Try("sh", "-c", "timeout 2 busybox nc -w 2 "+red.underlay.String()+" "+port+" </dev/null")
 		return strings.TrimSpace(out)
 	}
-	networktest.Eventually(t, "the login port answers", func() bool { return ask("33002") == "login" })
+	require.Eventually(t, "the login port answers", func() bool { return ask("33002") == "login" })
 	if ask("22") == "login" {
 		t.Error("port 22 of the CNCI leads to the host")
 	}

@@ -134,7 +134,7 @@ func TestIngressPorts(t *testing.T) {
 			return err
 		})
 		space := networktest.OpenSpace(t, "/run/netns/"+network.RouterNamespace(l.cluster, "forwarder", far[0].ForwarderPort().Instance))
-		networktest.Eventually(t, "the drop", func() bool { return strings.Contains(space.Run("nft", "list", "ruleset"), "packets 1 ") })
+		require.Eventually(t, "the drop", func() bool { return strings.Contains(space.Run("nft", "list", "ruleset"), "packets 1 ") })
 	})
 
 	t.Run("after a standby, when the CNCI rereads its rules", func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestIngressPorts(t *testing.T) {
 			_, err := red.cnci.Apply(t.Context(), *red.wanted)
 			require.NoError(t, err)
 		}
-		networktest.Eventually(t, "an answer", func() bool { return call(l.Space, "tcp "+a2+":25") == "red-2 "+client })
+		require.Eventually(t, "an answer", func() bool { return call(l.Space, "tcp "+a2+":25") == "red-2 "+client })
 	})
 
 	t.Run("without a backend", func(t *testing.T) {

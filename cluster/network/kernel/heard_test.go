@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // A virtual machine is heard when it asks for its address, by DHCP or DHCPv6, and when it uses it,
@@ -31,7 +32,7 @@ func TestGuestsAskForTheirAddress(t *testing.T) {
 		return instances
 	}
 	// the bridge forwards for a port a moment after its other end is up
-	networktest.Eventually(t, "a path", func() bool {
+	require.Eventually(t, "a path", func() bool {
 		guest.send(ethernet(broadcast, guest.mac, unix.ETH_P_ARP, arp(guest.mac, nowhere, to.address, "path")))
 		return in.Sees("path", 100*time.Millisecond)
 	})

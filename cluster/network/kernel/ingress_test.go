@@ -35,7 +35,7 @@ func wantOpen(t *testing.T, from *instance, addresses ...string) {
 	t.Helper()
 	for _, address := range addresses {
 		for _, port := range []string{"80", "443"} {
-			networktest.Eventually(t, address+":"+port, func() bool { return asks(from.Space, address, port) == port })
+			require.Eventually(t, address+":"+port, func() bool { return asks(from.Space, address, port) == port })
 		}
 	}
 }

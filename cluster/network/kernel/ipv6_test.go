@@ -21,13 +21,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // wayOut waits until the tenant's CNCI has an IPv6 address on the underlay, and has it in its
 // filter.
 func (t *tenant) wayOut() {
 	t.t.Helper()
-	networktest.Eventually(t.t, "the CNCI's address of the underlay's IPv6 prefix", func() bool {
+	require.Eventually(t.t, "the CNCI's address of the underlay's IPv6 prefix", func() bool {
 		out := t.gateway.IP("-6 -o addr show dev " + network.Underlay + " scope global")
 		return strings.Contains(out, "inet6") && !strings.Contains(out, "tentative")
 	})
@@ -118,7 +119,7 @@ func TestCNCIFollowsTheUnderlaysPrefix(t *testing.T) {
 		t.Error("there is a way out where the underlay has no IPv6")
 	}
 	m.host.Advertise6(t)
-	networktest.Eventually(t, "a way out", func() bool { return red2.reaches(networktest.OutsideAddress6) })
+	require.Eventually(t, "a way out", func() bool { return red2.reaches(networktest.OutsideAddress6) })
 	if red2.reaches(networktest.HostAddress6.String()) {
 		t.Error("the host on the underlay is reached")
 	}
@@ -242,7 +243,7 @@ func testPorts6(t *testing.T, kind network.PortKind) {
 	}
 	good := func(mark string) []byte { return frame(datagram(own, 7, mark)) }
 	// the bridge forwards for a port a moment after its other end is up
-	networktest.Eventually(t, "a path", func() bool {
+	require.Eventually(t, "a path", func() bool {
 		sender.send(good("path"))
 		return in.Sees("path", 100*time.Millisecond)
 	})
@@ -369,7 +370,7 @@ func TestContainersIgnoreRouters(t *testing.T) {
 	}
 	for name, i := range map[string]*instance{"container": container, "machine": machine} {
 		in := networktest.Listen(t, i.Space, "eth0")
-		networktest.Eventually(t, "the path to the "+name, func() bool {
+		require.Eventually(t, "the path to the "+name, func() bool {
 			say(ip6(from, nodes, unix.IPPROTO_UDP, udp6(7, 7, "path")))
 			return in.Sees("path", 100*time.Millisecond)
 		})
@@ -389,7 +390,7 @@ func TestHostsGetTheirAddressByDHCPv6(t *testing.T) {
 	client := red.virtual(5)
 	client.Run("sh", "-c", "echo 0 > /proc/sys/net/ipv6/conf/eth0/accept_dad; echo 1 > /proc/sys/net/ipv6/conf/eth0/accept_ra; echo 0 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6")
 	client.IP("link set eth0 up")
-	networktest.Eventually(t, "a route to the gateway", func() bool { return strings.Contains(client.IP("-6 route"), "default via fe80::") })
+	require.Eventually(t, "a route to the gateway", func() bool { return strings.Contains(client.IP("-6 route"), "default via fe80::") })
 	if made := client.IP("-6 -o addr show dev eth0 scope global"); made != "" {
 		t.Errorf("the link made itself an address: %s", made)
 	}
@@ -404,7 +405,7 @@ func (i *instance) addresses6(t *testing.T) (addresses []string) {
 	link := i.Link("eth0")
 	zone := strconv.Itoa(link.Index) // the name would be looked up elsewhere
 	var conn *net.UDPConn
-	networktest.Eventually(t, "a socket of the link-local address", func() bool {
+	require.Eventually(t, "a socket of the link-local address", func() bool {
 		i.Do(func() error {
 			conn, _ = net.ListenUDP("udp6", &net.UDPAddr{IP: network.LinkLocalOf(i.mac).AsSlice(), Port: 546, Zone: zone})
 			return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // Every forged frame is sent by the same socket, between two that are not forged and must arrive:
@@ -188,7 +189,7 @@ func TestTunnelsAreClosedToTenants(t *testing.T) {
 	// A machine of the underlay that is no peer is refused.
 	t.Run("from a stranger on the underlay", func(t *testing.T) {
 		m.host.Do(sendUDP(networktest.HostAddress, m.facts.Underlay, vxlan(2202, inner("from a stranger"))))
-		networktest.Eventually(t, "the node's counter", func() bool { return m.drops(network.Stranger) > 0 })
+		require.Eventually(t, "the node's counter", func() bool { return m.drops(network.Stranger) > 0 })
 		farControl.Send(ethernet(victim.mac, control.mac, unix.ETH_P_IP, udp(control.address, victim.address, 7, 7, []byte("control stranger"))))
 		if far.SeesBefore("control stranger", "from a stranger") {
 			t.Error("it arrived")

@@ -123,7 +123,7 @@ func TestMachinesWithOneAddress(t *testing.T) {
 	t.Run("published ports", func(t *testing.T) {
 		one.serve()
 		m1.host.Start("busybox", "nc", "-ll", "-p", "8443", "-e", "echo", "a program of the machine")
-		networktest.Eventually(t, "that program listens", func() bool { return asks(l.Space, l.address(1), "8443") != "" })
+		require.Eventually(t, "that program listens", func() bool { return asks(l.Space, l.address(1), "8443") != "" })
 		red.wanted.Endpoints[0].Ports = []network.EndpointPort{{Published: 16008, Port: 80}, {Published: 8443, Port: 80}, {Published: reservedPort, Port: 80}}
 		facts, err := red.cnci.Apply(t.Context(), *red.wanted)
 		if err != nil || facts.Underlay.String() != l.address(1) {
@@ -169,7 +169,7 @@ func TestMachinesWithOneAddress(t *testing.T) {
 		in, control := networktest.Listen(t, one.Space, "eth0"), networktest.Listen(t, two.Space, "eth0")
 		forged := ethernet(one.mac, two.mac, unix.ETH_P_IP, udp(two.address, one.address, 7, 7, []byte("forged")))
 		m3.host.Do(sendUDP(netip.MustParseAddr(l.address(3)), netip.MustParseAddr(l.address(1)), vxlan(6001, forged)))
-		networktest.Eventually(t, "the counter of strangers", func() bool { return m1.drops(network.Stranger) == 1 })
+		require.Eventually(t, "the counter of strangers", func() bool { return m1.drops(network.Stranger) == 1 })
 		control.Send(datagram(two, one, "control"))
 		if in.SeesBefore("control", "forged") {
 			t.Error("its frame arrived")
@@ -202,7 +202,7 @@ func TestMachineGetsAnotherAddress(t *testing.T) {
 	far := red.on(m2)
 	one, two := red.lodger(2), far.lodger(3)
 	spread(red, far)
-	networktest.Eventually(t, "a path", func() bool { return one.reaches(two.address.String()) })
+	require.Eventually(t, "a path", func() bool { return one.reaches(two.address.String()) })
 	l.Run("nft", "flush", "chain", "bridge", "guard", "from")
 	m2.host.IP("addr del " + l.address(2) + "/24 dev eth0")
 	m2.host.IP("addr add 192.0.2.99/24 dev eth0")
@@ -211,7 +211,7 @@ func TestMachineGetsAnotherAddress(t *testing.T) {
 		t.Fatalf("the node says that it is at %s", m2.facts.Underlay)
 	}
 	spread(red, far)
-	networktest.Eventually(t, "a path to the new address", func() bool { return one.reaches(two.address.String()) })
+	require.Eventually(t, "a path to the new address", func() bool { return one.reaches(two.address.String()) })
 }
 
 // tenantWithoutCNCI is a tenant whose instances reach nobody but each other.

@@ -88,7 +88,7 @@ func lodgers(m1, m2 *machine, key uint32) (one, two *instance) {
 	far := red.on(m2)
 	one, two = red.lodger(2), far.lodger(3)
 	spread(red, far)
-	networktest.Eventually(m1.t, "a path", func() bool { return one.reaches(two.address.String()) })
+	require.Eventually(m1.t, "a path", func() bool { return one.reaches(two.address.String()) })
 	return one, two
 }
 
@@ -138,7 +138,7 @@ func TestMeshEncryptionBreaksNoConnection(t *testing.T) {
 			if bounce(t, conn, "secret"); leaks(l, wire, "secret") {
 				t.Error("the network carries clear text")
 			}
-			networktest.Eventually(t, "a full-size echo", func() bool { return m1.node.Echo(t.Context(), m2.peer.Address) == nil })
+			require.Eventually(t, "a full-size echo", func() bool { return m1.node.Echo(t.Context(), m2.peer.Address) == nil })
 			timeout := m1.host.Run("nsenter", "--net="+m1.node.Namespace(), "unshare", "--mount", "sh", "-ec",
 				"mount -t sysfs sysfs /sys; cat /sys/class/net/"+network.VXLANName("subnet-red")+"/gro_flush_timeout")
 			if userspace := m1.host.IP("link show type tun") != ""; userspace == (strings.TrimSpace(timeout) == "0") {
@@ -172,7 +172,7 @@ func TestMeshEncryptionFailsClosed(t *testing.T) {
 		"the routes":  "ip route flush table 8890",
 		"the filters": "nft flush ruleset; ip link del " + network.WireGuardLink(m1.cluster, m1.name),
 	} {
-		networktest.Eventually(t, "a path", works)
+		require.Eventually(t, "a path", works)
 		wire := networktest.Listen(t, l.Space, "port1")
 		m1.host.Run("sh", "-ec", damage)
 		networktest.Listen(t, one.Space, "eth0").Send(datagram(one, two, "secret"))
@@ -182,16 +182,16 @@ func TestMeshEncryptionFailsClosed(t *testing.T) {
 		m1.node = m1.launch() // it has not seen the tables vanish
 		m1.take(cluster.EncryptionOn, m1, m2)
 	}
-	networktest.Eventually(t, "a path", works)
+	require.Eventually(t, "a path", works)
 
 	arriving := networktest.Listen(t, one.Space, "eth0")
 	l.IP("addr add " + l.address(2) + "/32 dev lo")
 	l.Do(sendUDP(m2.peer.Address, m1.peer.Address, vxlan(6202, datagram(two, one, "forged"))))
 	l.IP("addr del " + l.address(2) + "/32 dev lo")
-	networktest.Eventually(t, "the counter of clear text", func() bool {
+	require.Eventually(t, "the counter of clear text", func() bool {
 		return strings.Contains(m1.host.Run("nft", "list", "chain", "ip", network.MeshTable(m1.cluster), "input"), "packets 1 ")
 	})
-	networktest.Eventually(t, "a path", works)
+	require.Eventually(t, "a path", works)
 	networktest.Listen(t, two.Space, "eth0").Send(datagram(two, one, "control"))
 	if arriving.SeesBefore("control", "forged") {
 		t.Error("a clear packet with a member's address reaches an instance")
@@ -220,7 +220,7 @@ func TestMeshPreparationFindsWhatWouldBreak(t *testing.T) {
 		require.NoError(t, err)
 		return len(unreached) == 0
 	}
-	networktest.Eventually(t, "an answer through WireGuard", reached)
+	require.Eventually(t, "an answer through WireGuard", reached)
 	for _, rule := range []string{"udp dport 8891", `iifname != "eth0" udp dport 8890`} {
 		m2.host.Run("nft", "table ip own { chain in { type filter hook input priority 0; "+rule+" drop; }; }")
 		if reached() {
@@ -248,14 +248,14 @@ func TestMeshGuardsInternalPorts(t *testing.T) {
 	}
 	for _, port := range []int{movePort, storePort, 8889} {
 		m1.host.Start("busybox", "nc", "-ll", "-p", fmt.Sprint(port), "-e", "true")
-		networktest.Eventually(t, "a member connects", func() bool { return connects(m2, port) })
+		require.Eventually(t, "a member connects", func() bool { return connects(m2, port) })
 	}
-	networktest.Eventually(t, "a stranger reaches the API", func() bool { return connects(stranger, 8889) })
-	networktest.Eventually(t, "a member's echo", func() bool { return m2.node.Echo(t.Context(), m1.peer.Address) == nil })
+	require.Eventually(t, "a stranger reaches the API", func() bool { return connects(stranger, 8889) })
+	require.Eventually(t, "a member's echo", func() bool { return m2.node.Echo(t.Context(), m1.peer.Address) == nil })
 	if connects(stranger, movePort) || connects(stranger, storePort) || stranger.node.Echo(t.Context(), m1.peer.Address) == nil {
 		t.Error("a stranger reaches an internal port")
 	}
 	_, err := m1.mesh.Apply(t.Context(), network.Mesh{Members: []netip.Addr{m2.peer.Address}, Leaderless: true})
 	require.NoError(t, err)
-	networktest.Eventually(t, "a controller with a new address reaches the store", func() bool { return connects(stranger, storePort) })
+	require.Eventually(t, "a controller with a new address reaches the store", func() bool { return connects(stranger, storePort) })
 }

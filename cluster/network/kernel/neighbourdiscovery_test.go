@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // What is lent of the underlay's IPv6 range, and addresses of it.
@@ -26,7 +27,7 @@ func (i *instance) lend6(external string) {
 // it has joined the address's group, which it does in its own time.
 func (m *machine) answers6(address string) {
 	m.t.Helper()
-	networktest.Eventually(m.t, address+" answers the host", func() bool { return answers(m.host.Space, address) })
+	require.Eventually(m.t, address+" answers the host", func() bool { return answers(m.host.Space, address) })
 }
 
 // IPv6 has what IPv4 has: see TestExternalAddresses and TestPublishedPorts.

@@ -26,7 +26,7 @@ func (l *lan) lend(options ...string) (log func() string) {
 		text, _ := os.ReadFile(file) // it comes with the server
 		return string(text)
 	}
-	networktest.Eventually(l.t, "the DHCP server", func() bool { return strings.Contains(log(), "IP range") })
+	require.Eventually(l.t, "the DHCP server", func() bool { return strings.Contains(log(), "IP range") })
 	return log
 }
 
@@ -45,7 +45,7 @@ func TestTryLease(t *testing.T) {
 	}
 	l.unguard()
 	require.NoError(t, kernel.TryLease(t.Context(), m.host.Path(), "eth0"))
-	networktest.Eventually(t, "the release", func() bool { return strings.Contains(log(), "DHCPRELEASE") })
+	require.Eventually(t, "the release", func() bool { return strings.Contains(log(), "DHCPRELEASE") })
 	if diff := cmp.Diff(before, m.remains()); diff != "" {
 		t.Errorf("the machine is not as before (-before +after):\n%s", diff)
 	}
@@ -67,7 +67,7 @@ func TestMachineReachesItsOwnCNCI(t *testing.T) {
 	red.wanted.Mappings = []network.Mapping{{External: netip.MustParseAddr(external), Internal: one.address}}
 	red.configure()
 	for name, from := range map[string]*networktest.Space{"the machine": m.host.Space, "the network": l.Space} {
-		networktest.Eventually(t, name+" reaches the instance", func() bool {
+		require.Eventually(t, name+" reaches the instance", func() bool {
 			return asks(from, red.underlay.String(), "443") == "red-2" && asks(from, external, "80") == "red-2"
 		})
 	}
@@ -109,13 +109,13 @@ func TestTenantsReachNoMachineByEitherWayOut(t *testing.T) {
 				l.IP("route add " + address + " via " + m.facts.Underlay.String())
 				closed = append(closed, address)
 			}
-			networktest.Eventually(t, "a way to an address that nobody has reported", func() bool { return one.reaches("198.18.2.2") })
+			require.Eventually(t, "a way to an address that nobody has reported", func() bool { return one.reaches("198.18.2.2") })
 			// even there, the tenant cannot pass for its machine, which is a peer
 			spread(red, red.on(m2))
 			l.Run("sh", "-c", "for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 > $f; done")
 			before := m2.drops(network.Stranger) // m1 may have flooded frames before m2 knew it as a peer
 			one.Do(sendUDP(one.address, netip.MustParseAddr("198.18.2.2"), vxlan(6301, datagram(one, one, "probe"))))
-			networktest.Eventually(t, "the counter of strangers", func() bool { return m2.drops(network.Stranger) > before })
+			require.Eventually(t, "the counter of strangers", func() bool { return m2.drops(network.Stranger) > before })
 			for _, m := range l.machines {
 				condition, err := m.node.Condition()
 				require.NoError(t, err)
@@ -125,12 +125,12 @@ func TestTenantsReachNoMachineByEitherWayOut(t *testing.T) {
 			for i, address := range closed {
 				l.Run("ping", "-c", "1", "-W", "20", address)
 				one.Do(sendUDP(one.address, netip.MustParseAddr(address), []byte("probe")))
-				networktest.Eventually(t, "the CNCI drops what is sent to "+address, func() bool {
+				require.Eventually(t, "the CNCI drops what is sent to "+address, func() bool {
 					counters, err := red.cnci.Counters(t.Context())
 					return err == nil && counters[network.Blocked] == uint64(i+1)
 				})
 			}
-			networktest.Eventually(t, "a way to what is beyond", func() bool { return one.reaches(beyondLAN) })
+			require.Eventually(t, "a way to what is beyond", func() bool { return one.reaches(beyondLAN) })
 		})
 	}
 }

@@ -30,7 +30,7 @@ func TestParkedTap(t *testing.T) {
 	m.wanted.Ports = append(m.wanted.Ports, network.Port{Instance: "machine", Subnet: red.subnet.ID, Kind: network.Tap, MAC: mac, Addresses: []netip.Addr{address}})
 	m.apply()
 	in := networktest.Listen(t, to.Space, "eth0")
-	networktest.Eventually(t, "a path", func() bool {
+	require.Eventually(t, "a path", func() bool {
 		_, err := tap.Write(frame)
 		require.NoError(t, err)
 		return in.Sees("arrived", 100*time.Millisecond)

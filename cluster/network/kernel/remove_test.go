@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // dump is what there is of a cluster's anywhere: namespaces and files of its name, and all links
@@ -101,14 +102,14 @@ func TestRemoveGivesTheAddressesBack(t *testing.T) {
 	if err := spaces.Remove(t.Context(), "cnci-red"); err != nil {
 		t.Fatal(err)
 	}
-	networktest.Eventually(t, "only the node's address is lent", func() bool {
+	require.Eventually(t, "only the node's address is lent", func() bool {
 		lent = m.host.Lent(t)
 		return slices.Equal(lent, []netip.Addr{m.facts.Underlay})
 	})
 	if err := m.node.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	networktest.Eventually(t, "nothing is lent", func() bool { return len(m.host.Lent(t)) == 0 })
+	require.Eventually(t, "nothing is lent", func() bool { return len(m.host.Lent(t)) == 0 })
 }
 
 func TestRemoveTouchesNothingOfOthers(t *testing.T) {

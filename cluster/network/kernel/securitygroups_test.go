@@ -144,7 +144,7 @@ func routedWays(t *tenant, instances []*instance) (ways []way) {
 		ports := &t.wanted.Endpoints[2].Ports
 		*ports = append(*ports, network.EndpointPort{Published: published + port, Port: port}, network.EndpointPort{Published: published + port, Port: port, UDP: true})
 	}
-	networktest.Eventually(t.t, "IPv6 to the outside", func() bool {
+	require.Eventually(t.t, "IPv6 to the outside", func() bool {
 		t.configure()
 		return instances[1].reaches(networktest.OutsideAddress6)
 	})
@@ -337,7 +337,7 @@ func ipv4(from, to *instance, protocol, offset byte, body string) []byte {
 func TestConfinedInstancesResolveOnlyTheSubnet(t *testing.T) {
 	red := newMachine(t).tenant("red", 8321)
 	db, job, app := red.instance(2), red.instance(3), red.instance(4)
-	networktest.Eventually(t, "dnsmasq", func() bool { return db.ask("web-4", dns.TypeA)[0] == "172.16.0.4" })
+	require.Eventually(t, "dnsmasq", func() bool { return db.ask("web-4", dns.TypeA)[0] == "172.16.0.4" })
 	keptUDP, keptTCP := db.dialDNS("udp", red.subnet.Gateway), db.dialDNS("tcp", red.subnet.Gateway6)
 	if got := lookUp(keptUDP, "host.test", dns.TypeA) + " " + lookUp(keptTCP, "host.test", dns.TypeA); got != "192.0.2.7 192.0.2.7" {
 		t.Fatalf("without groups: %s", got)

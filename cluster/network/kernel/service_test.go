@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/dhcp"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // ask queries the gateway from an instance and returns the answers, or the response code when there
@@ -26,7 +27,7 @@ func (i *instance) ask(name string, kind uint16) []string {
 	var response *dns.Msg
 	query := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind)
 	client := dns.Client{Timeout: 2 * time.Second}
-	networktest.Eventually(i.tenant.t, "an answer about "+name, func() bool {
+	require.Eventually(i.tenant.t, "an answer about "+name, func() bool {
 		var conn *dns.Conn
 		i.Do(func() (err error) {
 			conn, err = client.Dial("172.16.0.1:53")
@@ -81,7 +82,7 @@ func TestNamesOfATenant(t *testing.T) {
 		pid := red.dnsmasq()
 		red.wanted.Endpoints = red.wanted.Endpoints[:1]
 		red.configure()
-		networktest.Eventually(t, "the name to vanish", func() bool { return red2.ask("web-3.red.ciao", dns.TypeA)[0] == "NXDOMAIN" })
+		require.Eventually(t, "the name to vanish", func() bool { return red2.ask("web-3.red.ciao", dns.TypeA)[0] == "NXDOMAIN" })
 		if red.dnsmasq() != pid {
 			t.Error("dnsmasq was restarted for it")
 		}
@@ -163,7 +164,7 @@ func TestDnsmasqComesBack(t *testing.T) {
 	if err := unix.Kill(first, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	networktest.Eventually(t, "another dnsmasq", func() bool { pid := red.dnsmasq(); return pid != 0 && pid != first })
+	require.Eventually(t, "another dnsmasq", func() bool { pid := red.dnsmasq(); return pid != 0 && pid != first })
 	if got := red2.ask("web-2", dns.TypeA); got[0] != "172.16.0.2" {
 		t.Errorf("answer %v", got)
 	}

@@ -29,7 +29,7 @@ func TestPrivateRangesAreClosedOnAPointToPointLink(t *testing.T) {
 		l.IP("addr add " + address + "/32 dev lo")
 		m.host.Run("ping", "-c", "1", "-W", "20", address)
 		if open {
-			networktest.Eventually(t, "the tenant reaches "+address, func() bool { return one.reaches(address) })
+			require.Eventually(t, "the tenant reaches "+address, func() bool { return one.reaches(address) })
 		} else if one.reaches(address) {
 			t.Errorf("the tenant reaches %s", address)
 		}
@@ -95,7 +95,7 @@ func TestHostWithoutIPv6HasNoAAAARecord(t *testing.T) {
 	one := red.instance(2)
 	red.wanted.Endpoints[0].Addresses = []netip.Addr{one.address}
 	red.configure()
-	networktest.Eventually(t, "the name exists, without an AAAA record", func() bool {
+	require.Eventually(t, "the name exists, without an AAAA record", func() bool {
 		return slices.Equal(one.ask("web-2", dns.TypeAAAA), []string{"NOERROR"})
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // machine is a host with one node and its CNCIs; other nodes may be beside it.
@@ -228,7 +229,7 @@ func (t *tenant) instance(number int) *instance {
 	i.IP("route add default via 172.16.0.1")
 	i.IP("-6 route replace default via " + t.subnet.Gateway6.String())
 	// The bridge forwards for a port a moment after its other end is up.
-	networktest.Eventually(t.t, i.id+" reaches its gateway", func() bool { return i.reaches("172.16.0.1") })
+	require.Eventually(t.t, i.id+" reaches its gateway", func() bool { return i.reaches("172.16.0.1") })
 	return i
 }
 

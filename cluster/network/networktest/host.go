@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -95,7 +94,7 @@ func (h *Host) serve(t testing.TB) {
 	h.Start("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--pid-file="+pid, "--log-facility=/dev/null",
 		"--interface="+HostUnderlay, "--except-interface=lo", "--bind-interfaces", "--no-resolv", "--no-hosts", "--no-ping", "--dhcp-leasefile="+h.leases, "--dhcp-authoritative",
 		"--dhcp-range=198.51.100.50,198.51.100.250,1h", "--address=/host.test/192.0.2.7")
-	Eventually(t, "the host's DHCP server", func() bool {
+	require.Eventually(t, "the host's DHCP server", func() bool {
 		matches, err := filepath.Glob(pid)
 		return err == nil && len(matches) == 1
 	})
@@ -127,18 +126,4 @@ func (h *Host) Advertise6(t testing.TB) {
 func (h *Host) Silence6() {
 	h.router.Process.Kill()
 	h.router.Wait()
-}
-
-// Eventually waits for a condition, for as long as a loaded machine may need.
-func Eventually(t testing.TB, what string, condition func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
-	for !condition() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: still waiting after 20 s", what)
-		}
-		<-poll.C
-	}
 }

@@ -177,11 +177,7 @@ func (s *site) restart() { s.stop(); s.run() }
 // until polls a condition that no frame announces.
 func (s *site) until(what string, holds func() bool) {
 	s.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.Fatalf("waited in vain for %s", what)
-		}
-	}
+	require.Eventually(s, what, holds)
 }
 
 // isTidy waits until the node has nothing of any attempt.

@@ -28,7 +28,7 @@ func run(m *machine, lasted time.Duration, interrupted bool) (paused time.Durati
 }
 
 func TestPausesBetweenRuns(t *testing.T) {
-	m := with1(restarting(known(cluster.WantActive, cluster.Active), cluster.RestartAlways), running1)()
+	m := known(cluster.WantActive, cluster.Active).withPolicy(cluster.RestartAlways).foundAs(running1)
 	m.next()
 	var pauses []time.Duration
 	for range 9 {
@@ -60,7 +60,7 @@ func TestReasonOfAPause(t *testing.T) {
 	for row, want := range map[int]string{
 		0: "exited with code 3; starts again now", 4: "exited with code 3; starts again in 8s", 9: "exited with code 3; starts again in 1m",
 	} {
-		m := inRow(restarting(known(cluster.WantActive, cluster.Active), cluster.RestartOnFailure), row)()
+		m := known(cluster.WantActive, cluster.Active).withPolicy(cluster.RestartOnFailure).afterEnds(row)
 		status := exited1
 		status.Reason = "exited with code 3"
 		m.observe(status)
@@ -74,7 +74,7 @@ func TestReasonOfAPause(t *testing.T) {
 // A launcher that is killed during a pause has a successor that goes on with it.
 func TestPauseOutlivesTheLauncher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := inRow(restarting(known(cluster.WantActive, cluster.Active), cluster.RestartAlways), 4)()
+		m := known(cluster.WantActive, cluster.Active).withPolicy(cluster.RestartAlways).afterEnds(4)
 		m.observe(done1)
 		if a := m.next(); a.wait != 8*time.Second {
 			t.Fatalf("the first launcher: %+v", a)

@@ -65,43 +65,30 @@ var (
 // is yet to be asked for.
 func newly() machine { return machine{carrier: nothing} }
 
-func known(want cluster.Desired, settled cluster.State) func() machine {
-	return func() machine { return machine{want: want, generation: 1, settled: settled} }
+func known(want cluster.Desired, settled cluster.State) machine {
+	return machine{want: want, generation: 1, settled: settled}
 }
 
-// restarting is one whose workload has a policy for its end.
-func restarting(m func() machine, policy cluster.ExitPolicy) func() machine {
-	return func() machine {
-		made := m()
-		made.restarts.policy = policy
-		return made
-	}
+func (m machine) withPolicy(policy cluster.ExitPolicy) machine {
+	m.restarts.policy = policy
+	return m
 }
 
-// inRow is one that has ended so often already.
-func inRow(m func() machine, ends int) func() machine {
-	return func() machine {
-		made := m()
-		made.restarts.inARow = ends
-		return made
-	}
+// afterEnds is an instance that has ended so often in a row.
+func (m machine) afterEnds(ends int) machine {
+	m.restarts.inARow = ends
+	return m
 }
 
-// rebooted is one after a restart of the machine that it ran on, boot "a".
-func rebooted(m func() machine) func() machine {
-	return func() machine {
-		made := m()
-		made.ran, made.boot = "a", "b"
-		return made
-	}
+// afterReboot is an instance that last ran in boot "a" of its node.
+func (m machine) afterReboot() machine {
+	m.ran, m.boot = "a", "b"
+	return m
 }
 
-func with1(m func() machine, status driver.Status) func() machine {
-	return func() machine {
-		made := m()
-		made.observe(status)
-		return made
-	}
+func (m machine) foundAs(status driver.Status) machine {
+	m.observe(status)
+	return m
 }
 
 func TestMachine(t *testing.T) {
@@ -112,10 +99,10 @@ func TestMachine(t *testing.T) {
 		{ok, idle, cluster.Active, action{}},
 	}
 	tests := map[string]struct {
-		from  func() machine
+		from  machine
 		steps []step
 	}{
-		"start, stop, start again, delete": {newly, append(active[:4:4],
+		"start, stop, start again, delete": {newly(), append(active[:4:4],
 			step{wanted(cluster.WantStopped, 1), stop, cluster.Stopping, action{}},
 			step{ok, idle, cluster.Stopped, action{}},
 			step{wanted(cluster.WantActive, 2), connect, cluster.Starting, action{}},
@@ -127,7 +114,7 @@ func TestMachine(t *testing.T) {
 			step{ok, forget, cluster.Deleting, action{}},
 			step{ok, idle, cluster.Gone, action{}},
 		)},
-		"ends by itself": {newly, append(active[:4:4],
+		"ends by itself": {newly(), append(active[:4:4],
 			step{changed, look, cluster.Active, action{}},
 			step{found(exited1), idle, cluster.Exited, action{}},
 			step{changed, look, cluster.Exited, action{}},
@@ -135,7 +122,7 @@ func TestMachine(t *testing.T) {
 			step{found(nothing), idle, cluster.Exited, action{}},
 			step{wanted(cluster.WantStopped, 1), idle, cluster.Stopped, action{}},
 		)},
-		"interrupted": {newly, append(active[:4:4],
+		"interrupted": {newly(), append(active[:4:4],
 			step{changed, look, cluster.Active, action{}},
 			step{found(crashed1), connect, cluster.Starting, action{}},
 			step{ok, create, cluster.Starting, action{}},
@@ -146,7 +133,7 @@ func TestMachine(t *testing.T) {
 			step{found(crashed1), idle, cluster.Starting, action{wait: firstPause}},
 			step{passed, connect, cluster.Starting, action{}},
 		)},
-		"ends by itself and starts again": {restarting(newly, cluster.RestartOnFailure), append(active[:4:4],
+		"ends by itself and starts again": {newly().withPolicy(cluster.RestartOnFailure), append(active[:4:4],
 			step{changed, look, cluster.Active, action{}},
 			step{found(exited1), connect, cluster.Starting, action{}},
 			step{changed, idle, cluster.Starting, action{}}, // what is made is no other end
@@ -166,7 +153,7 @@ func TestMachine(t *testing.T) {
 			step{changed, look, cluster.Active, action{}},
 			step{found(done1), idle, cluster.Exited, action{}},
 		)},
-		"stopped and started in a pause": {with1(restarting(known(cluster.WantActive, cluster.Active), cluster.RestartAlways), done1), []step{
+		"stopped and started in a pause": {known(cluster.WantActive, cluster.Active).withPolicy(cluster.RestartAlways).foundAs(done1), []step{
 			{begins, connect, cluster.Starting, action{}},
 			{ok, create, cluster.Starting, action{}},
 			{ok, start, cluster.Starting, action{}},
@@ -177,11 +164,11 @@ func TestMachine(t *testing.T) {
 			{passed, idle, cluster.Stopped, action{}}, // too late
 			{wanted(cluster.WantActive, 2), connect, cluster.Starting, action{}},
 		}},
-		"deleted in a pause": {with1(inRow(restarting(known(cluster.WantActive, cluster.Active), cluster.RestartAlways), 3), done1), []step{
+		"deleted in a pause": {known(cluster.WantActive, cluster.Active).withPolicy(cluster.RestartAlways).afterEnds(3).foundAs(done1), []step{
 			{begins, idle, cluster.Starting, action{wait: 4 * firstPause}},
 			{wanted(cluster.WantDeleted, 1), remove, cluster.Deleting, action{}},
 		}},
-		"cannot be started again": {with1(restarting(known(cluster.WantActive, cluster.Active), cluster.RestartOnFailure), exited1), []step{
+		"cannot be started again": {known(cluster.WantActive, cluster.Active).withPolicy(cluster.RestartOnFailure).foundAs(exited1), []step{
 			{begins, connect, cluster.Starting, action{}},
 			{ok, create, cluster.Starting, action{}},
 			// it could before
@@ -189,11 +176,11 @@ func TestMachine(t *testing.T) {
 			{passed, look, cluster.Starting, action{}},
 			{found(exited1), connect, cluster.Starting, action{}},
 		}},
-		"its carrier vanishes": {newly, append(active[:4:4],
+		"its carrier vanishes": {newly(), append(active[:4:4],
 			step{changed, look, cluster.Active, action{}},
 			step{found(nothing), connect, cluster.Starting, action{}},
 		)},
-		"cannot be started": {newly, []step{
+		"cannot be started": {newly(), []step{
 			{wanted(cluster.WantActive, 1), connect, cluster.Starting, action{}},
 			{ok, create, cluster.Starting, action{}},
 			{failed(refused, "no such image"), look, cluster.Failed, action{}},
@@ -201,7 +188,7 @@ func TestMachine(t *testing.T) {
 			{ok, idle, cluster.Failed, action{}},
 			{wanted(cluster.WantActive, 2), connect, cluster.Starting, action{}},
 		}},
-		"the engine is away during a start": {newly, []step{
+		"the engine is away during a start": {newly(), []step{
 			{wanted(cluster.WantActive, 1), connect, cluster.Starting, action{}},
 			{ok, create, cluster.Starting, action{}},
 			{ok, start, cluster.Starting, action{}},
@@ -212,7 +199,7 @@ func TestMachine(t *testing.T) {
 			{revived, look, cluster.Starting, action{}},
 			{found(running1), idle, cluster.Active, action{}}, // the start had come through
 		}},
-		"stopped in the middle of a start": {newly, []step{
+		"stopped in the middle of a start": {newly(), []step{
 			{wanted(cluster.WantActive, 1), connect, cluster.Starting, action{}},
 			{ok, create, cluster.Starting, action{}},
 			{wanted(cluster.WantStopped, 1), idle, cluster.Stopping, action{cancel: true}},
@@ -220,42 +207,42 @@ func TestMachine(t *testing.T) {
 			{found(running1), stop, cluster.Stopping, action{}},
 			{ok, idle, cluster.Stopped, action{}},
 		}},
-		"deleted in the middle of a stop": {newly, append(active[:4:4],
+		"deleted in the middle of a stop": {newly(), append(active[:4:4],
 			step{wanted(cluster.WantStopped, 1), stop, cluster.Stopping, action{}},
 			step{wanted(cluster.WantDeleted, 1), idle, cluster.Deleting, action{cancel: true}},
 			step{ok, remove, cluster.Deleting, action{}},
 		)},
-		"started anew in the middle of a start": {newly, []step{
+		"started anew in the middle of a start": {newly(), []step{
 			{wanted(cluster.WantActive, 1), connect, cluster.Starting, action{}},
 			{ok, create, cluster.Starting, action{}},
 			{wanted(cluster.WantActive, 2), idle, cluster.Starting, action{cancel: true}},
 			{late(1), connect, cluster.Starting, action{}}, // it was too late to cancel it
 			{ok, create, cluster.Starting, action{}},
 		}},
-		"started anew while it runs": {newly, append(active[:4:4],
+		"started anew while it runs": {newly(), append(active[:4:4],
 			step{wanted(cluster.WantActive, 2), stop, cluster.Starting, action{}},
 			step{ok, connect, cluster.Starting, action{}},
 		)},
-		"wanted again in the middle of a delete": {newly, append(active[:4:4],
+		"wanted again in the middle of a delete": {newly(), append(active[:4:4],
 			step{wanted(cluster.WantDeleted, 1), remove, cluster.Deleting, action{}},
 			step{wanted(cluster.WantActive, 2), idle, cluster.Starting, action{}},
 			step{late(1), connect, cluster.Starting, action{}},
 		)},
-		"a delete that does not work at once": {newly, append(active[:4:4],
+		"a delete that does not work at once": {newly(), append(active[:4:4],
 			step{wanted(cluster.WantDeleted, 1), remove, cluster.Deleting, action{}},
 			step{failed(refused, "busy"), idle, cluster.Deleting, action{wait: minBackoff}},
 			step{passed, remove, cluster.Deleting, action{}},
 			step{failed(refused, "busy"), idle, cluster.Deleting, action{wait: 2 * minBackoff}},
 		)},
-		"restart: it runs":                              {with1(known(cluster.WantActive, cluster.Active), running1), []step{{begins, idle, cluster.Active, action{}}}},
-		"restart: it was interrupted":                   {with1(known(cluster.WantActive, cluster.Active), crashed1), []step{{begins, connect, cluster.Starting, action{}}}},
-		"restart: it ended":                             {with1(known(cluster.WantActive, cluster.Active), exited1), []step{{begins, idle, cluster.Exited, action{}}}},
-		"restart: it was being started":                 {with1(known(cluster.WantActive, ""), created1), []step{{begins, connect, cluster.Starting, action{}}}},
-		"restart: nothing was done yet":                 {with1(known(cluster.WantActive, ""), nothing), []step{{begins, connect, cluster.Starting, action{}}}},
-		"restart: the record is older than the carrier": {with1(known(cluster.WantActive, ""), running2), []step{{begins, idle, cluster.Active, action{}}}},
-		"restart: a stop was not finished":              {with1(known(cluster.WantStopped, ""), running1), []step{{begins, stop, cluster.Stopping, action{}}}},
-		"restart: a delete was not finished":            {with1(known(cluster.WantDeleted, ""), nothing), []step{{begins, remove, cluster.Deleting, action{}}}},
-		"reboot: it ended in order": {with1(rebooted(known(cluster.WantActive, cluster.Active)), exited1), []step{
+		"restart: it runs":                              {known(cluster.WantActive, cluster.Active).foundAs(running1), []step{{begins, idle, cluster.Active, action{}}}},
+		"restart: it was interrupted":                   {known(cluster.WantActive, cluster.Active).foundAs(crashed1), []step{{begins, connect, cluster.Starting, action{}}}},
+		"restart: it ended":                             {known(cluster.WantActive, cluster.Active).foundAs(exited1), []step{{begins, idle, cluster.Exited, action{}}}},
+		"restart: it was being started":                 {known(cluster.WantActive, "").foundAs(created1), []step{{begins, connect, cluster.Starting, action{}}}},
+		"restart: nothing was done yet":                 {known(cluster.WantActive, "").foundAs(nothing), []step{{begins, connect, cluster.Starting, action{}}}},
+		"restart: the record is older than the carrier": {known(cluster.WantActive, "").foundAs(running2), []step{{begins, idle, cluster.Active, action{}}}},
+		"restart: a stop was not finished":              {known(cluster.WantStopped, "").foundAs(running1), []step{{begins, stop, cluster.Stopping, action{}}}},
+		"restart: a delete was not finished":            {known(cluster.WantDeleted, "").foundAs(nothing), []step{{begins, remove, cluster.Deleting, action{}}}},
+		"reboot: it ended in order": {known(cluster.WantActive, cluster.Active).afterReboot().foundAs(exited1), []step{
 			{begins, connect, cluster.Starting, action{}},
 			{changed, idle, cluster.Starting, action{}},
 			{ok, look, cluster.Starting, action{}},
@@ -266,11 +253,11 @@ func TestMachine(t *testing.T) {
 			{changed, look, cluster.Active, action{}},
 			{found(exited1), idle, cluster.Exited, action{}}, // in this boot
 		}},
-		"reboot: its engine was seen to go down first": {with1(rebooted(known(cluster.WantActive, "")), exited1), []step{{begins, connect, cluster.Starting, action{}}}},
-		"reboot: it had exited before":                 {with1(rebooted(known(cluster.WantActive, cluster.Exited)), exited1), []step{{begins, idle, cluster.Exited, action{}}}},
-		"reboot: it was stopped":                       {with1(rebooted(known(cluster.WantStopped, cluster.Stopped)), exited1), []step{{begins, idle, cluster.Stopped, action{}}}},
-		"reboot: it was being stopped":                 {with1(rebooted(known(cluster.WantStopped, "")), exited1), []step{{begins, idle, cluster.Stopped, action{}}}},
-		"reboot: its engine is not up yet": {rebooted(known(cluster.WantActive, cluster.Active)), []step{
+		"reboot: its engine was seen to go down first": {known(cluster.WantActive, "").afterReboot().foundAs(exited1), []step{{begins, connect, cluster.Starting, action{}}}},
+		"reboot: it had exited before":                 {known(cluster.WantActive, cluster.Exited).afterReboot().foundAs(exited1), []step{{begins, idle, cluster.Exited, action{}}}},
+		"reboot: it was stopped":                       {known(cluster.WantStopped, cluster.Stopped).afterReboot().foundAs(exited1), []step{{begins, idle, cluster.Stopped, action{}}}},
+		"reboot: it was being stopped":                 {known(cluster.WantStopped, "").afterReboot().foundAs(exited1), []step{{begins, idle, cluster.Stopped, action{}}}},
+		"reboot: its engine is not up yet": {known(cluster.WantActive, cluster.Active).afterReboot(), []step{
 			{begins, look, cluster.Active, action{}},
 			{failed(unavailable, "engine down"), idle, cluster.Active, action{wait: minBackoff}},
 			{revived, look, cluster.Active, action{}},
@@ -289,7 +276,7 @@ func TestMachine(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			m := test.from()
+			m := test.from
 			for i, s := range test.steps {
 				got := s.event(&m)
 				want := s.other

@@ -12,11 +12,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/status/notify/send"
 	"github.com/ciaocloud/ciao/cluster/controller/status/survey"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -40,9 +40,7 @@ func (i *inbox) Send(_ context.Context, to send.Target, n cluster.Notification) 
 func withChannels(t *testing.T, hasGateway bool, test func(*testing.T, *world)) {
 	f := newFront(t)
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.New().Open(t.Context(), state.Schema(), nil)
-		require.NoError(t, err)
-		defer db.Close()
+		db := looptest.Open(t)
 		o := newOracle(db)
 		w := &world{front: f, t: t, oracle: o, fleet: newFleet(t.Context(), o)}
 		nodes := w.fleet.nodes
@@ -155,12 +153,11 @@ func loseNode(t *testing.T, w *world) {
 func TestHealthyDeploymentsCauseNoMessage(t *testing.T) {
 	withChannels(t, false, func(t *testing.T, w *world) {
 		w.fleet.startTime = 4 * time.Second
-		_, err := w.Update(t.Context(), func(tx store.Tx) error {
+		looptest.Write(t, w, func(tx store.Tx) error {
 			tenant, _ := state.Tenants.Get(tx, w.tenant)
 			tenant.Quota.Instances = 6
 			return state.Tenants.Put(tx, tenant)
 		})
-		require.NoError(t, err)
 		deployments, unclean, end := 0, 0, time.Now().Add(30*time.Minute)
 		var watching sync.WaitGroup
 		watching.Go(func() {

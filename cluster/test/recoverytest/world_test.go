@@ -22,11 +22,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/auth/user/usertest"
 	"github.com/ciaocloud/ciao/cluster/controller/leader"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/status/notify"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -61,9 +61,7 @@ type world struct {
 func (f *front) play(t *testing.T, steps []string) (o *oracle) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(day / 2) // the schedule then fires only when days pass
-		db, err := memstore.New().Open(t.Context(), state.Schema(), nil)
-		require.NoError(t, err)
-		defer db.Close()
+		db := looptest.Open(t)
 		o = newOracle(db)
 		w := &world{front: f, t: t, oracle: o, fleet: newFleet(t.Context(), o), calm: true}
 		f.Store, f.tasks = &watchedStore{Store: db, oracle: o}, w.fleet.runTask

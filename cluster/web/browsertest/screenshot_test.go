@@ -20,7 +20,7 @@ var readme = flag.String("readme", "", "write the README's screenshot to this `f
 
 func TestScreenshotForTheREADME(t *testing.T) {
 	if *readme == "" {
-		t.Skip("`make screenshot` runs this")
+		require.NotApplicable(t, "`make screenshot` runs this")
 	}
 	c := webtest.New(t).Fill()
 	ann := c.Serve(c.Anonymous().WithToken(c.Session("ann", cluster.RoleOwner, apiservertest.Blue)))

@@ -61,7 +61,7 @@ func TestSystemPackages(t *testing.T) {
 // TestInstallHere runs in the systems that [TestSystemPackages] makes.
 func TestInstallHere(t *testing.T) {
 	if os.Getenv(installVariable) == "" {
-		t.Skip("this runs in the systems that another test makes")
+		require.NotApplicable(t, "this runs in the systems that another test makes")
 	}
 	if err := (packages.Installer{Out: t.Output()}).Install(t.Context(), packages.For(everything)); err != nil {
 		t.Fatal(err)

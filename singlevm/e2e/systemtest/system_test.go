@@ -252,7 +252,7 @@ func (m *machine) look() (dump machinetest.Dump) {
 func TestDump(t *testing.T) {
 	file := os.Getenv(dumpVariable)
 	if !filepath.IsAbs(file) {
-		t.Skip("this runs in the guests of the other tests")
+		require.NotApplicable(t, "this runs in the guests of the other tests")
 	}
 	text, err := json.Marshal(machinetest.Take(t))
 	if err == nil {

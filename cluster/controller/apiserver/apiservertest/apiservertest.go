@@ -40,6 +40,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/usecase"
 	"github.com/ciaocloud/ciao/cluster/internal/outbound"
 	"github.com/ciaocloud/ciao/cluster/node/storage/local"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -113,7 +114,7 @@ func New(t testing.TB, options ...Option) *API {
 func (a *API) reconciler() *reconciler.Reconciler {
 	a.t.Helper()
 	made, err := reconciler.New(reconciler.Config{Store: a.db, Meter: a.meter, Address: a.Address, KeepDeleted: cluster.DefaultKeepDeleted})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	return made
 }
 
@@ -130,10 +131,10 @@ func NewStill(t testing.TB) *API {
 func NewFrom(t testing.TB, saved io.Reader) *API {
 	t.Helper()
 	reader, err := storebackup.NewReader(saved)
-	must(t, err)
+	require.NoError(t, err)
 	memory := memstore.New()
 	_, err = store.Replace(t.Context(), memory.Backend(), reader.Rows(), false)
-	must(t, err)
+	require.NoError(t, err)
 	return newAPI(t, memory, lone)
 }
 
@@ -149,18 +150,18 @@ const (
 func newAPI(t testing.TB, memory *memstore.Memory, kind kind, options ...Option) *API {
 	t.Helper()
 	db, err := memory.Open(context.Background(), state.Schema(), nil)
-	must(t, err)
-	t.Cleanup(func() { must(t, db.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	blobs, err := blob.Open(t.TempDir())
-	must(t, err)
+	require.NoError(t, err)
 	meter := &state.Meter{}
 	authority, err := certs.NewAuthority("test", 0)
-	must(t, err)
+	require.NoError(t, err)
 	directory := t.TempDir()
 	revoked, err := certs.WatchRevocations(filepath.Join(directory, revokedFile), authority.Certificate, slog.New(slog.DiscardHandler))
-	must(t, err)
+	require.NoError(t, err)
 	settings := usecase.Config{
 		Store: db, Meter: meter, Address: listener.Addr().String(), Blobs: blobs, MaxImage: 64 << 20, Authority: authority,
 		KeepDeleted: cluster.DefaultKeepDeleted,
@@ -171,11 +172,11 @@ func newAPI(t testing.TB, memory *memstore.Memory, kind kind, options ...Option)
 		settings.Mirror = images
 	}
 	service, err := usecase.New(settings)
-	must(t, err)
+	require.NoError(t, err)
 	a := &API{Address: listener.Addr().String(), Controller: service, Authority: authority, directory: directory, db: db, meter: meter, t: t}
 	web := a.issue(certs.Web("127.0.0.1", "localhost"))
 	a.secrets, err = secret.New(db, authority)
-	must(t, err)
+	require.NoError(t, err)
 	users := user.Config{Store: db, Vault: a.secrets, Revoked: revoked.Has}
 	for _, option := range options {
 		option(&users)
@@ -203,7 +204,7 @@ func newAPI(t testing.TB, memory *memstore.Memory, kind kind, options ...Option)
 	}
 	server := apiserver.New(config)
 	a.background(func(ctx context.Context) error { return server.Run(ctx, listener) })
-	must(t, certs.SaveCertificate(a.CA(), authority.Certificate))
+	require.NoError(t, certs.SaveCertificate(a.CA(), authority.Certificate))
 	return a
 }
 
@@ -220,7 +221,7 @@ func (a *API) createTenants() {
 	a.t.Helper()
 	for id, name := range map[string]string{Blue: "blue", Green: "green"} {
 		_, err := a.Controller.CreateTenant(a.t.Context(), usecase.TenantRequest{ID: id, Name: name})
-		must(a.t, err)
+		require.NoError(a.t, err)
 	}
 }
 
@@ -241,18 +242,18 @@ func (a *API) User(subject certs.Subject) string { return a.UserOf(a.Authority, 
 func (a *API) UserOf(authority *certs.Authority, subject certs.Subject) string {
 	a.t.Helper()
 	pair, err := authority.Issue(subject)
-	must(a.t, err)
+	require.NoError(a.t, err)
 	directory, err := os.MkdirTemp(a.directory, "user")
-	must(a.t, err)
+	require.NoError(a.t, err)
 	certificate, key, both := filepath.Join(directory, "c"), filepath.Join(directory, "k"), filepath.Join(directory, "both.pem")
-	must(a.t, pair.Save(certificate, key))
+	require.NoError(a.t, pair.Save(certificate, key))
 	var data []byte
 	for _, name := range []string{certificate, key} {
 		part, err := os.ReadFile(name)
-		must(a.t, err)
+		require.NoError(a.t, err)
 		data = append(data, part...)
 	}
-	must(a.t, os.WriteFile(both, data, 0o600))
+	require.NoError(a.t, os.WriteFile(both, data, 0o600))
 	return both
 }
 
@@ -269,7 +270,7 @@ func (a *API) Daemon() string { return a.User(certs.Node(ssntp.NewID(), ssntp.Ro
 func (a *API) Client(certificate string) *client.Client {
 	a.t.Helper()
 	c, err := client.New(client.Config{Controller: a.Address, Certificate: certificate, CA: a.CA()})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	a.t.Cleanup(c.Close)
 	return c
 }
@@ -280,13 +281,6 @@ type nowhere struct{}
 // Send loses a frame.
 func (nowhere) Send(context.Context, ssntp.Frame) error { return cluster.ErrUnavailable }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Node is the file with the certificate of a launcher that nothing is placed on.
 func (a *API) Node() string { return a.User(certs.Node(ssntp.NewID(), ssntp.RoleAgent)) }
 
@@ -294,14 +288,14 @@ func (a *API) Node() string { return a.User(certs.Node(ssntp.NewID(), ssntp.Role
 func (a *API) Get(certificate, path string) *http.Response {
 	a.t.Helper()
 	pair, err := tls.LoadX509KeyPair(certificate, certificate)
-	must(a.t, err)
+	require.NoError(a.t, err)
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: a.Authority.Pool(), MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}}}
 	defer transport.CloseIdleConnections()
 	response, err := (&http.Client{Transport: transport}).Get("https://" + a.Address + path)
-	must(a.t, err)
+	require.NoError(a.t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	must(a.t, err)
+	require.NoError(a.t, err)
 	response.Body = io.NopCloser(bytes.NewReader(text))
 	return response
 }
@@ -309,5 +303,5 @@ func (a *API) Get(certificate, path string) *http.Response {
 // Change writes to the store, for rows that no request can make.
 func (a *API) Change(change func(store.Tx) error) {
 	_, err := a.db.Update(a.t.Context(), change)
-	must(a.t, err)
+	require.NoError(a.t, err)
 }

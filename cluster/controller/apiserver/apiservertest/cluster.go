@@ -36,6 +36,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/node/storage/trash"
 	"github.com/ciaocloud/ciao/cluster/scheduler"
 	"github.com/ciaocloud/ciao/cluster/stream"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -50,7 +51,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	hub := a.schedule()
 	both := halves{a.Controller, a.reconciler()}
 	link, err := ssntp.NewClient(a.peer(hub, a.issue(certs.Node(ssntp.NewID(), ssntp.RoleController)), both))
-	must(t, err)
+	require.NoError(t, err)
 	both.Attach(link)
 	a.background(func(ctx context.Context) error { return both.Run(ctx, link) })
 	a.background(link.Run)
@@ -74,7 +75,7 @@ func (a *API) AddNodeOf(architecture cluster.Architecture) {
 	a.t.Helper()
 	ready := func() int {
 		nodes, err := a.Controller.Nodes(a.t.Context())
-		must(a.t, err)
+		require.NoError(a.t, err)
 		return len(slices.DeleteFunc(nodes, func(n cluster.Node) bool { return n.State != cluster.NodeReady || n.Hostname == "" }))
 	}
 	before := ready()
@@ -97,7 +98,7 @@ func (h halves) Receive(ctx context.Context, f ssntp.Frame) {
 func (a *API) issue(subject certs.Subject) func() (*tls.Certificate, error) {
 	a.t.Helper()
 	pair, err := a.Authority.Issue(subject)
-	must(a.t, err)
+	require.NoError(a.t, err)
 	return func() (*tls.Certificate, error) { return pair.TLS(), nil }
 }
 
@@ -113,9 +114,9 @@ func (a *API) schedule() string {
 		Server: ssntp.ServerConfig{Certificate: a.issue(certs.Node(ssntp.NewID(), ssntp.RoleScheduler, "127.0.0.1")), Roots: a.Authority.Pool()},
 		Settle: time.Nanosecond,
 	})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(a.t, err)
+	require.NoError(a.t, err)
 	a.background(func(ctx context.Context) error { return service.Run(ctx, listener) })
 	return listener.Addr().String()
 }
@@ -136,16 +137,16 @@ func (a *API) launch(hub string, architecture cluster.Architecture) {
 	a.t.Helper()
 	certificate := a.issue(certs.Node(ssntp.NewID(), ssntp.RoleAgent|ssntp.RoleNetAgent))
 	link, err := launcher.NewLink(a.peer(hub, certificate, nil))
-	must(a.t, err)
+	require.NoError(a.t, err)
 	streams := stream.Dialer{Roots: a.Authority.Pool, Certificate: certificate}
 	transport := streams.HTTP()
 	a.t.Cleanup(transport.CloseIdleConnections)
 	images, err := imagecache.Open(filepath.Join(a.t.TempDir(), "node-images"), 1<<30, &http.Client{Transport: transport})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	volumes, err := local.Open(filepath.Join(a.t.TempDir(), "node-volumes"))
-	must(a.t, err)
+	require.NoError(a.t, err)
 	bin, err := trash.Open(volumes, nil)
-	must(a.t, err)
+	require.NoError(a.t, err)
 	a.volumes = append(a.volumes, volumes)
 	tasks := worker.New(worker.Config{Volumes: volumes, Trash: bin})
 	cncis := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindCNCI}))
@@ -170,7 +171,7 @@ func (a *API) launch(hub string, architecture cluster.Architecture) {
 		Secrets:  client.Node{Transport: transport}.Secrets,
 		Login:    client.Node{Transport: transport}.Login,
 	})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	a.background(service.Run)
 }
 

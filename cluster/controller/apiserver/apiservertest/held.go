@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/data/subject"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // AddHeldInstance gives Blue an instance that is stopped because its data was lost with its node,
@@ -19,9 +20,9 @@ func (a *API) AddHeldInstance(name string) string {
 	a.t.Helper()
 	c, ctx := a.Client(a.Tenant(Blue)), a.t.Context()
 	_, err := c.CreateWorkload(ctx, api.CreateWorkload{Name: name, Kind: cluster.KindContainer, Image: name})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	created, err := c.CreateInstances(ctx, api.CreateInstances{Workload: name, Name: name, Labels: map[string]string{"name": name}})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	a.Change(func(tx store.Tx) error {
 		for _, batch := range slices.Collect(state.Batches.All(tx)) { // no reconciler may be running
 			if _, err := state.Unfold(tx, batch.ID, false); err != nil {

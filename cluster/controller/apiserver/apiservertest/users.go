@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/auth/user/usertest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // Session creates a user with a role in a tenant, and returns the token of a session. Without a
@@ -30,7 +31,7 @@ func (a *API) AddUserWithFactor(name, tenant string) {
 func (a *API) Anonymous() *client.Client {
 	a.t.Helper()
 	c, err := client.New(client.Config{Controller: a.Address, CA: a.CA(), Anonymous: true})
-	must(a.t, err)
+	require.NoError(a.t, err)
 	a.t.Cleanup(c.Close)
 	return c
 }

@@ -5,16 +5,13 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestOverlaps(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	of := func(tenant, source, identity string) cluster.Grant {
 		g := cluster.Grant{ID: tenant, Tenant: tenant, Nodes: []cluster.GrantNode{{Node: "nas", Identity: identity}}}
 		if g.Device = source; !g.IsCDI() {
@@ -36,11 +33,10 @@ func TestOverlaps(t *testing.T) {
 		{of("a", "amd.com/gpu=all", ""), of("b", "nvidia.com/gpu=1", ""), false},
 		{of("a", "/mnt/media", ""), of("b", "/nfs", ""), true}, // it contains the repository
 	} {
-		_, err := db.Update(t.Context(), func(tx store.Tx) error {
+		looptest.Write(t, db, func(tx store.Tx) error {
 			return errors.Join(state.Grants.Put(tx, test.old), state.Repositories.Put(tx, cluster.Repository{ID: "vault", Address: "/nfs/backups"}))
 		})
-		require.NoError(t, err)
-		err = errors.Join(checkOverlaps(db.Latest(), test.next, test.next.Nodes), checkRepositories(db.Latest(), test.next))
+		err := errors.Join(checkOverlaps(db.Latest(), test.next, test.next.Nodes), checkRepositories(db.Latest(), test.next))
 		if errors.Is(err, cluster.ErrConflict) != test.refused {
 			t.Errorf("%s beside %s: %v", test.next.Source(), test.old.Source(), err)
 		}

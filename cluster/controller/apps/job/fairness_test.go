@@ -2,7 +2,6 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
@@ -55,9 +55,7 @@ func TestThousandJobsOfOneTenantAtMostDoubleAnothersRun(t *testing.T) {
 
 		const busy = "blue"
 		w.write(func(tx store.Tx) error {
-			return errors.Join(
-				state.Tenants.Put(tx, cluster.Tenant{ID: busy, Name: busy, SubnetBits: 24, Quota: cluster.NoQuota()}),
-				state.Usages.Put(tx, state.UsageRow{Tenant: busy}))
+			return looptest.PutTenant(tx, cluster.Tenant{ID: busy, Name: busy, SubnetBits: 24, Quota: cluster.NoQuota()})
 		})
 		j := w.job()
 		j.Tenant, j.Runs, j.Spec.Schedule = busy, nil, "* * * * *"

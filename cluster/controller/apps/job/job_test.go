@@ -2,11 +2,9 @@ package job
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -16,9 +14,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -34,22 +32,17 @@ type world struct {
 
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-		require.NoError(t, err)
-		defer db.Close()
+		db := looptest.Open(t)
 		w := &world{t: t, db: db, spec: cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "busybox"}.WithDefaults()}
 		w.limit(cluster.NoQuota().Instances)
 		w.write(func(tx store.Tx) error { return state.Usages.Put(tx, state.UsageRow{Tenant: tenant}) })
 		w.lead()
-		defer func() { w.halt() }()
 		test(w)
 	})
 }
 
 func (w *world) lead() {
-	ctx, cancel := context.WithCancel(w.t.Context())
-	go func() { _ = Run(ctx, loop.Env{Store: w.db, Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))}) }()
-	w.halt = func() { cancel(); synctest.Wait() }
+	w.halt = looptest.Lead(w.t, loop.Env{Store: w.db}, Run)
 	synctest.Wait()
 }
 

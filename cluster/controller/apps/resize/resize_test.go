@@ -12,11 +12,10 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // world is a store with one tenant and one node, whose tasks a test answers.
@@ -27,9 +26,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T, answer func(task.Request) (task.Result, error)) world {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	env := loop.Env{Store: db, Logger: slog.New(slog.DiscardHandler)}
 	env.Tasks = func(_ context.Context, _ string, request task.Request, _ task.Report) (task.Result, error) {
 		return answer(request)
@@ -37,16 +34,14 @@ func newWorld(t *testing.T, answer func(task.Request) (task.Result, error)) worl
 	w := world{t, resizer{env, loop.NewCalls(env)}, uuid.NewString(), uuid.NewString()}
 	w.change(func(tx store.Tx) error {
 		node := cluster.Node{ID: w.node, State: cluster.NodeReady, Features: cluster.Features(), Roles: []cluster.NodeRole{cluster.Compute}}
-		return errors.Join(state.Nodes.Put(tx, node), state.Tenants.Put(tx, cluster.Tenant{ID: w.tenant, Quota: cluster.NoQuota()}),
-			state.Usages.Put(tx, state.UsageRow{Tenant: w.tenant}))
+		return errors.Join(state.Nodes.Put(tx, node), looptest.PutTenant(tx, cluster.Tenant{ID: w.tenant, Quota: cluster.NoQuota()}))
 	})
 	return w
 }
 
 func (w world) change(do func(store.Tx) error) {
 	w.Helper()
-	_, err := w.Store.Update(w.Context(), do)
-	require.NoError(w, err)
+	looptest.Write(w, w.Store, do)
 }
 
 // Despite lost answers, refusals and restarts, the quota always covers the instance's actual size.

@@ -3,15 +3,14 @@ package secret
 import (
 	"bytes"
 	"errors"
-	"log/slog"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -29,15 +28,13 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) fixture {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	vault, err := New(db, fixedKey(1))
 	require.NoError(t, err)
 	f := fixture{vault, t}
 	for _, id := range []string{"red", "blue"} {
 		f.write(func(tx store.Tx) error {
-			return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: id, Name: id}), state.Usages.Put(tx, state.UsageRow{Tenant: id}))
+			return looptest.PutTenant(tx, cluster.Tenant{ID: id, Name: id})
 		})
 		_, err := f.Create(t.Context(), id, "password", "", []byte(id+"'s value"))
 		require.NoError(t, err)

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/status/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
@@ -22,10 +22,7 @@ func inProject(t *testing.T, story func(p project)) {
 }
 
 func (w *world) withLoop(story func(p project)) {
-	ctx, stop := context.WithCancel(w.Context())
-	defer synctest.Wait()
-	defer stop()
-	go func() { _ = Run(ctx, w.env) }()
+	defer looptest.Lead(w, w.env, Run)()
 	story(project{w})
 }
 

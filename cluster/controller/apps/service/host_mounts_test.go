@@ -4,15 +4,11 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 )
 
 func TestDataOfAWritableHostMountStaysVisible(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	s := cluster.Service{ID: "tv", Name: "tv", Tenant: "blue", Current: cluster.Revision{Good: true}}
 	s.Current.Spec.HostMounts = []cluster.HostMount{{Grant: "media", Target: "/data"}}
 	if got := droppedMounts(db.Latest(), s, cluster.WorkloadSpec{}); got != "a writable host mount" {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
 	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -104,11 +104,9 @@ func (m spreadModel) pass(seconds int) {
 
 // place gives the controller's request to a scheduler that has the nodes' inventories.
 func (m spreadModel) place(i cluster.Instance) string {
-	db, err := memstore.Open(m.t.Context(), state.Schema(), nil)
-	require.NoError(m.t, err)
-	defer db.Close()
+	db := looptest.Open(m.t)
 	reports := map[string][]payload.InstanceReport{}
-	_, err = db.Update(m.t.Context(), func(tx store.Tx) (err error) {
+	looptest.Write(m.t, db, func(tx store.Tx) (err error) {
 		clear(reports)
 		for _, other := range m.instances {
 			err = errors.Join(err, state.Instances.Table.Put(tx, other.Instance))
@@ -116,7 +114,6 @@ func (m spreadModel) place(i cluster.Instance) string {
 		}
 		return err
 	})
-	require.NoError(m.t, err)
 	scheduler := placement.New(placement.Config{Overcommit: cluster.DefaultOvercommit(), Policy: placement.Spread{}, Reservation: time.Minute})
 	status := payload.NodeStatus{
 		Roles: []cluster.NodeRole{cluster.Compute}, Kinds: []cluster.Kind{cluster.KindContainer},

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,9 +14,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 )
 
 const tenant = "11111111-1111-4111-8111-111111111111"
@@ -37,11 +36,7 @@ type world struct {
 func inWorld(t *testing.T, story func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		db, err := store.Open(context.WithoutCancel(t.Context()), memstore.New().Backend(), state.Schema(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
+		db := looptest.Open(t)
 		w := &world{T: t, db: db, sick: map[string]bool{}}
 		w.env = loop.Env{Store: db, Logger: slog.New(slog.DiscardHandler), Overcommit: cluster.DefaultOvercommit()}
 		w.must(func(tx store.Tx) (err error) {
@@ -52,8 +47,7 @@ func inWorld(t *testing.T, story func(w *world)) {
 				}))
 			}
 			return errors.Join(err,
-				state.Tenants.Put(tx, cluster.Tenant{ID: tenant, Name: "red", SubnetBits: 26, Quota: cluster.NoQuota()}),
-				state.Usages.Put(tx, state.UsageRow{Tenant: tenant}),
+				looptest.PutTenant(tx, cluster.Tenant{ID: tenant, Name: "red", SubnetBits: 26, Quota: cluster.NoQuota()}),
 				state.Secrets.Add(tx, cluster.Secret{ID: uuid.NewString(), Tenant: tenant, Name: "password", Version: 1}))
 		})
 		story(w)

@@ -17,9 +17,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 )
 
 const blue, green = "blue-id", "green-id"
@@ -48,11 +48,7 @@ func (w *world) Update(ctx context.Context, change func(store.Tx) error) (store.
 
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.Open(t.Context(), state.Schema(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { db.Close() })
+		db := looptest.Open(t)
 		w := &world{Store: db, t: t}
 		for id, name := range map[string]string{blue: "blue", green: "green"} {
 			w.must(func(tx store.Tx) error { return state.Tenants.Put(tx, cluster.Tenant{ID: id, Name: name}) })
@@ -63,9 +59,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 
 func (w *world) must(change func(store.Tx) error) {
 	w.t.Helper()
-	if _, err := w.Store.Update(w.t.Context(), change); err != nil {
-		w.t.Fatal(err)
-	}
+	looptest.Write(w.t, w.Store, change)
 }
 
 // start runs a controller's log.

@@ -11,9 +11,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/access"
 )
 
@@ -46,11 +46,7 @@ type fixture struct {
 
 func run(t *testing.T, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.Open(t.Context(), state.Schema(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
+		db := looptest.Open(t)
 		year := time.Now().AddDate(1, 0, 0)
 		f := &fixture{
 			t:      t,
@@ -77,8 +73,7 @@ func (f *fixture) addTenant(id, name string) {
 	f.write(func(tx store.Tx) error {
 		return errors.Join(
 			state.ClaimName(tx, state.TenantClaim(name), id, "tenant", name),
-			state.Tenants.Put(tx, cluster.Tenant{ID: id, Name: name, Quota: cluster.NoQuota()}),
-			state.Usages.Put(tx, state.UsageRow{Tenant: id}))
+			looptest.PutTenant(tx, cluster.Tenant{ID: id, Name: name, Quota: cluster.NoQuota()}))
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
@@ -234,14 +234,8 @@ func TestAccessIsWithdrawnInAFullStore(t *testing.T) {
 }
 
 func (f *fixture) runLoop() (stop func()) {
-	ctx, cancel := context.WithCancel(f.t.Context())
-	done := make(chan error)
-	go func() { done <- Run(ctx, loop.Env{Store: f.config.Store, Logger: slog.New(slog.DiscardHandler)}) }()
-	synctest.Wait()
-	return func() {
-		cancel()
-		f.want(nil, <-done)
-	}
+	defer synctest.Wait()
+	return looptest.Lead(f.t, loop.Env{Store: f.config.Store}, Run)
 }
 
 func TestRestoreEndsSessionsAndKeepsKeys(t *testing.T) {

@@ -24,9 +24,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/blob"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -40,9 +40,7 @@ type machine struct {
 }
 
 func machines(t *testing.T, n int) (all []*machine) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	db := looptest.Open(t)
 	for i := range n {
 		m := &machine{t: t, directory: t.TempDir()}
 		blobs, err := blob.Open(m.directory)
@@ -72,8 +70,7 @@ func machines(t *testing.T, n int) (all []*machine) {
 
 func (m *machine) change(change func(store.Tx) error) {
 	m.t.Helper()
-	_, err := m.Store.Update(m.t.Context(), change)
-	require.NoError(m.t, err)
+	looptest.Write(m.t, m.Store, change)
 }
 
 func (m *machine) serve(handler http.HandlerFunc) { m.handler.Store(&handler) }
@@ -145,15 +142,6 @@ func (m *machine) files() []string {
 	return found
 }
 
-func until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain until " + what)
-		}
-	}
-}
-
 func TestUploadIsActivatedByItsSecondCopy(t *testing.T) {
 	all := machines(t, 3)
 	a, b, c := all[0], all[1], all[2]
@@ -162,15 +150,15 @@ func TestUploadIsActivatedByItsSecondCopy(t *testing.T) {
 		t.Fatal("the holder must keep the upload, and leave it inactive")
 	}
 	b.run()
-	until(t, "the image is active", func() bool { return a.active(image) })
+	require.Eventually(t, "the image is active", func() bool { return a.active(image) })
 	if b.Missing() != 0 || c.Missing() != 1 {
 		t.Errorf("the second controller lacks %d images, and the third %d; want 0 and 1", b.Missing(), c.Missing())
 	}
 	a.serve(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }) // a closed port might be given to another test
 	c.run()
-	until(t, "the third has it from the second", func() bool { return c.Missing() == 0 })
+	require.Eventually(t, "the third has it from the second", func() bool { return c.Missing() == 0 })
 	b.remove(image)
-	until(t, "both have removed it", func() bool { return len(b.files())+len(c.files()) == 0 })
+	require.Eventually(t, "both have removed it", func() bool { return len(b.files())+len(c.files()) == 0 })
 }
 
 func TestHolderActivatesAlone(t *testing.T) {
@@ -187,7 +175,7 @@ func TestHolderActivatesAlone(t *testing.T) {
 		a.TimeScale = 0.001
 		image := a.add("disk", cluster.ImageUploading)
 		a.run()
-		until(t, "the image is active", func() bool { return a.active(image) })
+		require.Eventually(t, "the image is active", func() bool { return a.active(image) })
 	})
 	t.Run("not while another is reading", func(t *testing.T) {
 		all := machines(t, 2)
@@ -302,14 +290,14 @@ func TestUrgentCopiesOvertakeBoundedOnes(t *testing.T) {
 		<-r.Context().Done()
 	})
 	b.run()
-	until(t, "copies have begun", func() bool { return hanging.Load() >= int32(routine) })
+	require.Eventually(t, "copies have begun", func() bool { return hanging.Load() >= int32(routine) })
 	urgent.Store(oldest.Digest, true)
 	urgent.Store(fmt.Sprintf("sha256:%x", sha256.Sum256(contentOf("new"))), true)
 	content, err := b.Open(t.Context(), oldest.Digest)
 	require.NoError(t, err)
 	content.Close()
 	upload := a.add("new", cluster.ImageUploading)
-	until(t, "both are copied", func() bool { return b.Blobs.Has(oldest.Digest) && b.active(upload) })
+	require.Eventually(t, "both are copied", func() bool { return b.Blobs.Has(oldest.Digest) && b.active(upload) })
 	if n := hanging.Load(); n != int32(routine) {
 		t.Errorf("%d routine copies have begun, want %d", n, routine)
 	}

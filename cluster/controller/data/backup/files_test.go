@@ -6,16 +6,14 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestWhereFilesAreRead(t *testing.T) {
-	db, err := store.Open(t.Context(), memstore.New().Backend(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	m := &Manager{Store: db}
 	for _, n := range []cluster.Node{
 		{ID: "new", State: cluster.NodeReady, Features: cluster.Features()},

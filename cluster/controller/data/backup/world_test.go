@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -20,9 +19,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/data/backup/backuptest"
 	"github.com/ciaocloud/ciao/cluster/controller/data/subject"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -60,29 +59,24 @@ func inWorld(t *testing.T, test func(*world)) {
 
 // newWorld starts a cluster with the nodes a and b, and the tenants red and blue.
 func newWorld(t *testing.T, storage *backuptest.Storage) *world {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
+	db := looptest.Open(t)
 	vault, err := secret.New(db, key{})
 	require.NoError(t, err)
 	w := &world{t: t, storage: storage, active: map[*task.Request]string{}}
 	w.Manager = &Manager{Store: db, Vault: vault, Tasks: w.runTask}
 	for _, tenant := range []string{red, blue} {
 		w.write(func(tx store.Tx) error {
-			return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: tenant, Name: tenant, Quota: cluster.NoQuota()}), state.Usages.Put(tx, state.UsageRow{Tenant: tenant}))
+			return looptest.PutTenant(tx, cluster.Tenant{ID: tenant, Name: tenant, Quota: cluster.NoQuota()})
 		})
 	}
 	w.node("a", cluster.NodeReady)
 	w.node("b", cluster.NodeReady)
 	w.lead()
-	t.Cleanup(func() { w.halt(); db.Close() })
 	return w
 }
 
 func (w *world) lead() {
-	ctx, cancel := context.WithCancel(context.Background())
-	env := loop.Env{Store: w.Store, Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Tasks: w.runTask, Unseal: w.Vault.OpenRepository}
-	go func() { _ = Run(ctx, env) }()
-	w.halt = func() { cancel(); synctest.Wait() }
+	w.halt = looptest.Lead(w.t, loop.Env{Store: w.Store, Tasks: w.runTask, Unseal: w.Vault.OpenRepository}, Run)
 	synctest.Wait()
 }
 

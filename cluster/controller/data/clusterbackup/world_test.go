@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -23,9 +22,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/apps/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/data/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
 	"github.com/ciaocloud/ciao/cluster/node/data/restic"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -187,27 +186,19 @@ func inWorld(t *testing.T, test func(*world)) {
 }
 
 func newWorld(t *testing.T, keys *certs.Authority, s *server) *world {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
+	db := looptest.Open(t)
 	vault, err := secret.New(db, keys)
 	require.NoError(t, err)
 	open := func(settings task.Repository) (Restic, error) { return connection{s, settings}, nil }
 	w := &world{T: t, server: s, Manager: &Manager{Store: db, Vault: vault, Keys: keys, Tasks: s.task, Open: open, Files: files{t.TempDir()}}}
 	w.node("one")
 	w.lead()
-	t.Cleanup(func() { w.stop(); db.Close() })
 	return w
 }
 
 // lead begins a term.
 func (w *world) lead() {
-	ctx, cancel := context.WithCancel(context.Background())
-	env := loop.Env{Store: w.Store, Logger: slog.New(slog.DiscardHandler), Tasks: w.task, Unseal: w.Vault.OpenRepository}
-	var loops sync.WaitGroup
-	for _, run := range []loop.Func{w.Manager.Run, backup.Run} {
-		loops.Go(func() { _ = run(ctx, env) })
-	}
-	w.stop = func() { cancel(); loops.Wait() }
+	w.stop = looptest.Lead(w, loop.Env{Store: w.Store, Tasks: w.task, Unseal: w.Vault.OpenRepository}, w.Manager.Run, backup.Run)
 }
 
 func (w *world) update(change func(store.Tx) error) {
@@ -223,7 +214,7 @@ func (w *world) node(id string) {
 func (w *world) tenant(name string) string {
 	id := uuid.NewString()
 	w.update(func(tx store.Tx) error {
-		return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: id, Name: name, Quota: cluster.NoQuota()}), state.Usages.Put(tx, state.UsageRow{Tenant: id}))
+		return looptest.PutTenant(tx, cluster.Tenant{ID: id, Name: name, Quota: cluster.NoQuota()})
 	})
 	return id
 }

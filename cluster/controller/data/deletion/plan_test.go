@@ -15,9 +15,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/data/subject"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -30,13 +30,11 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	db, err := memstore.New().Open(context.Background(), state.Schema(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	w := &world{t, db, cluster.Tenant{ID: uuid.NewString(), Name: "blue", SubnetBits: cluster.DefaultSubnetBits, Quota: cluster.NoQuota()}, time.Now()}
 	w.change(func(tx store.Tx) error {
 		here := cluster.Node{ID: "here", State: cluster.NodeReady, Features: cluster.Features(), Storages: []cluster.Storage{cluster.StorageCeph}}
-		return errors.Join(state.Tenants.Put(tx, w.tenant), state.Usages.Put(tx, state.UsageRow{Tenant: w.tenant.ID}),
+		return errors.Join(looptest.PutTenant(tx, w.tenant),
 			state.ClaimName(tx, state.TenantClaim("blue"), w.tenant.ID, "tenant", "blue"),
 			state.Nodes.Put(tx, here), state.Nodes.Put(tx, cluster.Node{ID: "away", Hostname: "node-2", State: cluster.NodeMissing}))
 	})

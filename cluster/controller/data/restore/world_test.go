@@ -20,9 +20,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/data/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/data/subject"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
 )
 
@@ -51,11 +51,7 @@ type world struct {
 func inWorld(t *testing.T, story func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		db, err := store.Open(context.WithoutCancel(t.Context()), memstore.New().Backend(), state.Schema(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
+		db := looptest.Open(t)
 		w := &world{T: t, db: db, data: map[string]string{}, copies: map[string]map[string]string{}, restored: map[string]bool{}}
 		w.running = map[string]bool{}
 		w.env = loop.Env{Store: db, Logger: slog.New(slog.DiscardHandler), Tasks: w.run}
@@ -71,8 +67,7 @@ func inWorld(t *testing.T, story func(w *world)) {
 				}))
 			}
 			return errors.Join(err,
-				state.Tenants.Put(tx, cluster.Tenant{ID: tenant, Name: "red", SubnetBits: 24, Quota: cluster.NoQuota()}),
-				state.Usages.Put(tx, state.UsageRow{Tenant: tenant}),
+				looptest.PutTenant(tx, cluster.Tenant{ID: tenant, Name: "red", SubnetBits: 24, Quota: cluster.NoQuota()}),
 				state.Repositories.Put(tx, cluster.Repository{ID: tenant, Tenant: tenant}))
 		})
 		w.lead()
@@ -82,16 +77,7 @@ func inWorld(t *testing.T, story func(w *world)) {
 }
 
 func (w *world) lead() {
-	ctx, cancel := context.WithCancel(w.Context())
-	var loops sync.WaitGroup
-	for _, run := range []loop.Func{restore.Run, snapshot.Run, snapshot.Collect} {
-		loops.Go(func() {
-			if err := run(ctx, w.env); err != nil {
-				w.Error(err)
-			}
-		})
-	}
-	w.resign = func() { cancel(); loops.Wait() }
+	w.resign = looptest.Lead(w, w.env, restore.Run, snapshot.Run, snapshot.Collect)
 }
 
 func (w *world) try(change func(store.Tx) error) error {

@@ -2,25 +2,21 @@ package snapshot
 
 import (
 	"errors"
-	"log/slog"
 	"slices"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestStagingCopiesGoWithTheirBackups(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	var optedOut cluster.WorkloadSpec
 	optedOut.Backup = new(false)
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return errors.Join(
 			state.Repositories.Put(tx, cluster.Repository{ID: "r", Tenant: "red"}),
 			state.Instances.Put(tx, cluster.Instance{ID: "instance", Tenant: "red"}),
@@ -30,7 +26,6 @@ func TestStagingCopiesGoWithTheirBackups(t *testing.T) {
 			state.Volumes.Put(tx, cluster.Volume{ID: "excluded", Tenant: "red", NoBackup: true}),
 			state.Volumes.Put(tx, cluster.Volume{ID: "no-repository", Tenant: "blue"}))
 	})
-	require.NoError(t, err)
 	want := []string{"opted-out", "of-opted-out", "excluded", "no-repository", "unknown"}
 	if got := leftovers(db.Latest(), "a", task.Stock{Staged: append([]string{"instance", "volume"}, want...)}).Staged; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -38,13 +33,11 @@ func TestStagingCopiesGoWithTheirBackups(t *testing.T) {
 }
 
 func TestWhatAMoveLeavesOnANode(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	onB := func(id string, condition cluster.State) cluster.Instance {
 		return cluster.Instance{ID: id, Tenant: "red", Node: "b", Bound: true, State: condition}
 	}
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return errors.Join(
 			state.Repositories.Put(tx, cluster.Repository{ID: "r", Tenant: "red"}),
 			state.Moves.Put(tx, cluster.Move{ID: "m", From: "a", To: "b", Phase: cluster.MoveCommitted, Instances: []string{"moving"}}),
@@ -54,7 +47,6 @@ func TestWhatAMoveLeavesOnANode(t *testing.T) {
 			state.Volumes.Put(tx, cluster.Volume{ID: "here", Tenant: "red", Node: "a"}),
 			state.Volumes.Put(tx, cluster.Volume{ID: "moved", Tenant: "red", Node: "b"}))
 	})
-	require.NoError(t, err)
 	got := leftovers(db.Latest(), "a", task.Stock{Instances: []string{"moving", "stopped", "running"}, Staged: []string{"here", "moved", "running"}})
 	if !slices.Equal(got.Instances, []string{"running"}) || !slices.Equal(got.Staged, []string{"moved", "running"}) {
 		t.Errorf("the waiting data of %q and the staging copies of %q are erased", got.Instances, got.Staged)

@@ -1,7 +1,6 @@
 package subject_test
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -11,9 +10,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/data/subject"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 )
 
 const (
@@ -26,25 +25,17 @@ const (
 // open returns a store in which red may use 1000 MiB, and blue has one of everything.
 func open(t *testing.T) *store.DB {
 	t.Helper()
-	db, err := store.Open(context.WithoutCancel(t.Context()), memstore.New().Backend(), state.Schema(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	quota := cluster.NoQuota()
 	quota.DiskMiB = 1000
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return errors.Join(
-			state.Tenants.Put(tx, cluster.Tenant{ID: red, Name: "red", SubnetBits: 24, Quota: quota}),
-			state.Usages.Put(tx, state.UsageRow{Tenant: red}),
+			looptest.PutTenant(tx, cluster.Tenant{ID: red, Name: "red", SubnetBits: 24, Quota: quota}),
 			state.Volumes.Put(tx, cluster.Volume{ID: blues, Tenant: blue, Name: "data", State: cluster.VolumeAvailable, Made: true}),
 			state.Workloads.Put(tx, cluster.Workload{ID: blues, Tenant: blue, Name: "secret-plan"}),
 			state.Images.Put(tx, cluster.Image{ID: blues, Tenant: blue, Name: "os", Digest: "d", State: cluster.ImageActive, Format: cluster.FormatQcow2}),
 			state.Snapshots.Put(tx, cluster.Snapshot{ID: blues, Tenant: blue, Name: "theirs", State: cluster.CopyReady}))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	return db
 }
 

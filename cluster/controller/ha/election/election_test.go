@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
@@ -175,8 +176,7 @@ func TestLeadMovesOnceAndInTime(t *testing.T) {
 				second.yields.Store(true)
 				pass(time.Minute + interval/2)
 				test.fault(first)
-				_, err := third.db.Update(t.Context(), func(tx store.Tx) error { return state.Claims.Put(tx, state.Claim{Key: "news"}) })
-				require.NoError(t, err)
+				looptest.Write(t, third.db, func(tx store.Tx) error { return state.Claims.Put(tx, state.Claim{Key: "news"}) })
 				if pass(test.limit + interval/4); first.term.Load() != nil || third.term.Load() == nil {
 					t.Fatalf("the terms are %v, %v and %v", first.term.Load(), second.term.Load(), third.term.Load())
 				}
@@ -207,11 +207,10 @@ func TestRowWithoutALeaseIsReplacedAfterTheTenure(t *testing.T) {
 			db, err := memory.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
 			require.NoError(t, err)
 			defer db.Close()
-			_, err = db.Update(t.Context(), func(tx store.Tx) error {
+			looptest.Write(t, db, func(tx store.Tx) error {
 				return errors.Join(state.Offices.Put(tx, state.Office{Key: state.Leader, Holder: "old", Lease: lease}),
 					state.Offices.Put(tx, state.Office{Key: state.Candidate, Holder: "older"}))
 			})
-			require.NoError(t, err)
 			next := enter(t, memory, 1, func(int32) {})
 			if pass(tenure - time.Millisecond); next.term.Load() != nil {
 				t.Errorf("lease %d: it has not waited", lease)

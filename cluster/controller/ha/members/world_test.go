@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,9 +14,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 )
 
 const version = "1.0"
@@ -60,11 +59,7 @@ type world struct {
 func inWorld(t *testing.T, test func(*world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
+		db := looptest.Open(t)
 		never := func() bool { return false }
 		w := &world{t: t, db: db, cut: map[[2]string]bool{}, lastID: 1, crashes: never, slow: never}
 		for i, name := range strings.Split("abcdefgh", "") {

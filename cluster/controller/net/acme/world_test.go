@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -20,11 +19,11 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/net/acme/acmetest"
 	"github.com/ciaocloud/ciao/cluster/controller/net/route"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -56,9 +55,7 @@ func (keys) OpenSecret(cluster.Secret) ([]byte, bool) { return nil, false }
 
 func newWorld(t *testing.T, options acmetest.Options) *world {
 	t.Parallel()
-	db, err := memstore.Open(context.WithoutCancel(t.Context()), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = db.Close() })
+	db := looptest.Open(t)
 	w := &world{T: t, db: db, keys: "first", kill: func() {}}
 	proxy := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		if answer, ok := w.answers.Load(strings.TrimPrefix(r.URL.Path, "/.well-known/acme-challenge/")); ok && !strings.HasPrefix(r.Host, "elsewhere.") {
@@ -109,21 +106,13 @@ func (s fullStore) Update(ctx context.Context, change func(store.Tx) error) (sto
 // lead begins a new term. Its store is full, which must not stop any order.
 func (w *world) lead() {
 	w.kill()
-	ctx, cancel := context.WithCancel(w.Context())
-	config, env := w.config, loop.Env{Store: fullStore{w.db}, Logger: slog.New(slog.NewTextHandler(w.Output(), nil)), Keys: w.keys}
-	var term sync.WaitGroup
-	term.Go(func() {
-		if err := config.Run(ctx, env); err != nil {
-			w.Error(err)
-		}
-	})
-	w.kill = func() { cancel(); term.Wait() }
+	config := w.config
+	w.kill = looptest.Lead(w, loop.Env{Store: fullStore{w.db}, Keys: w.keys}, config.Run)
 }
 
 func (w *world) write(change func(store.Tx) error) {
 	w.Helper()
-	_, err := w.db.Update(w.Context(), change)
-	require.NoError(w, err)
+	looptest.Write(w, w.db, change)
 }
 
 func (w *world) configure(change func(*cluster.Ingress)) {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -22,15 +21,14 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/net/route"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/ingress/routing"
 	"github.com/ciaocloud/ciao/cluster/network/ipam"
 	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/cluster/stream/streamtest"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // world is a store with the tenants blue and green, and the nodes a, b and c. Names are ids.
@@ -90,14 +88,12 @@ func (k *fakeKeys) OpenSecret(s cluster.Secret) ([]byte, bool) {
 
 func inWorld(t *testing.T, story func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.Open(t.Context(), state.Schema(), nil)
-		require.NoError(t, err)
-		defer db.Close()
+		db := looptest.Open(t)
 		w := &world{t: t, db: db, nodes: map[string]*fakeNode{}}
 		for _, tenant := range []string{"blue", "green"} {
 			w.update(func(tx store.Tx) error {
 				row := cluster.Tenant{ID: tenant, Name: tenant, SubnetBits: 24, Quota: cluster.DefaultQuota()}
-				return errors.Join(state.Tenants.Put(tx, row), state.Usages.Put(tx, state.UsageRow{Tenant: tenant}))
+				return looptest.PutTenant(tx, row)
 			})
 			w.grant(tenant+".example", tenant)
 		}
@@ -170,15 +166,7 @@ func (w *world) lead() {
 	if w.stop != nil {
 		w.stop()
 	}
-	ctx, cancel := context.WithCancel(w.t.Context())
-	done := make(chan error, 1)
-	go func() {
-		done <- Run(ctx, loop.Env{Store: leaderStore{w.db, w}, Logger: slog.New(slog.DiscardHandler), Keys: &w.keys, Proxy: w.proxy})
-	}()
-	w.stop = sync.OnceFunc(func() {
-		cancel()
-		require.NoError(w.t, <-done)
-	})
+	w.stop = looptest.Lead(w.t, loop.Env{Store: leaderStore{w.db, w}, Keys: &w.keys, Proxy: w.proxy}, Run)
 	synctest.Wait()
 }
 
@@ -297,8 +285,7 @@ func (w *world) pass(d time.Duration) {
 // commit does not wait for the leader.
 func (w *world) commit(change func(store.Tx) error) {
 	w.t.Helper()
-	_, err := w.db.Update(w.t.Context(), change)
-	require.NoError(w.t, err)
+	looptest.Write(w.t, w.db, change)
 }
 
 func (w *world) update(change func(store.Tx) error) {

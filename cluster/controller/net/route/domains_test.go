@@ -1,17 +1,15 @@
 package route
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -85,14 +83,7 @@ func TestGrants(t *testing.T) {
 
 // verifying runs the loop until the returned function is called.
 func (f *fixture) verifying() (stop func()) {
-	ctx, cancel := context.WithCancel(f.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := (Verifier{f}).Run(ctx, loop.Env{Store: f.db, Logger: slog.New(slog.DiscardHandler)}); err != nil {
-			f.Error(err)
-		}
-	})
-	return func() { cancel(); running.Wait() }
+	return looptest.Lead(f, loop.Env{Store: f.db}, Verifier{f}.Run)
 }
 
 // after checks the reason of a domain after some time. An empty one means that it is active.

@@ -14,9 +14,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -42,15 +42,13 @@ type fixture struct {
 
 func withFixture(t *testing.T, story func(f *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := store.Open(context.WithoutCancel(t.Context()), memstore.New().Backend(), state.Schema(), nil)
-		require.NoError(t, err)
-		defer db.Close()
+		db := looptest.Open(t)
 		f := &fixture{T: t, db: db, records: map[string][]string{}}
 		f.manager = Manager{Controller: f, CheckAddress: func(store.Reader, netip.Addr) error { return nil }}
 		f.must(func(tx store.Tx) (err error) {
 			for id, name := range map[string]string{blueID: "blue", greenID: "green"} {
 				tenant := cluster.Tenant{ID: id, Name: name, SubnetBits: 29, Quota: cluster.DefaultQuota()}
-				err = errors.Join(err, state.Tenants.Put(tx, tenant), state.Usages.Put(tx, state.UsageRow{Tenant: id}))
+				err = errors.Join(err, looptest.PutTenant(tx, tenant))
 			}
 			for id, address := range map[string]string{"a": "192.0.2.1", "b": "192.0.2.2"} {
 				node := cluster.Node{ID: id, Hostname: id, State: cluster.NodeReady, Features: cluster.Features(), Underlay: []netip.Addr{netip.MustParseAddr(address)}}

@@ -11,10 +11,9 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestRequestsOfAllNodesAreMerged(t *testing.T) {
@@ -28,15 +27,12 @@ func TestRequestsOfAllNodesAreMerged(t *testing.T) {
 		"verbose": strings.Repeat(record(9, "/9"), 1000),
 		"failing": "",
 	}
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	db := looptest.Open(t)
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return errors.Join(
 			state.Ingress.Put(tx, cluster.Ingress{Nodes: []string{"first", "second", "garbled", "verbose", "failing", "id"}}),
 			state.Nodes.Put(tx, cluster.Node{ID: "id", Hostname: "absent", State: cluster.NodeMissing}))
 	})
-	require.NoError(t, err)
 	var asked sync.WaitGroup
 	asked.Add(len(answers))
 	source := func(_ context.Context, node string, _ cluster.Service, _ int, w io.Writer) error {

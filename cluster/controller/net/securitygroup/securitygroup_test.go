@@ -13,9 +13,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -28,9 +28,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T) world {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	w := world{t, db}
 	add(w, state.Nodes, cluster.Node{ID: "new", Features: cluster.Features()})
 	add(w, state.Nodes, cluster.Node{ID: "old"})

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -12,9 +11,9 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -49,7 +48,7 @@ func newOutageRows() *outageRows {
 
 func (o *outageRows) put(t *testing.T, db store.Store) {
 	t.Helper()
-	_, err := db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		err := errors.Join(state.Instances.Put(tx, o.vm), state.Volumes.Put(tx, o.disk))
 		for _, n := range o.nodes {
 			err = errors.Join(err, state.Nodes.Put(tx, n))
@@ -59,14 +58,11 @@ func (o *outageRows) put(t *testing.T, db store.Store) {
 		}
 		return err
 	})
-	require.NoError(t, err)
 }
 
 // begin stores the rows, and returns a mover that began at the zero time.
 func (o *outageRows) begin(t *testing.T) *mover {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	o.put(t, db)
 	return newMover(loop.Env{Store: db}, time.Time{})
 }

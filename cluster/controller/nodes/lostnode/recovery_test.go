@@ -3,7 +3,6 @@ package lostnode
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -14,9 +13,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -30,14 +29,11 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	w := &world{t, db, uuid.NewString(), uuid.NewString()}
 	w.update(func(tx store.Tx) error {
 		return errors.Join(
-			state.Tenants.Put(tx, cluster.Tenant{ID: w.tenant, Name: "blue", Quota: cluster.NoQuota()}),
-			state.Usages.Put(tx, state.UsageRow{Tenant: w.tenant}),
+			looptest.PutTenant(tx, cluster.Tenant{ID: w.tenant, Name: "blue", Quota: cluster.NoQuota()}),
 			state.Restorations.Put(tx, state.Restoration{Key: "last", Of: midnight}),
 			state.Nodes.Put(tx, cluster.Node{ID: w.node, Hostname: "old", State: cluster.NodeMissing}))
 	})
@@ -46,8 +42,7 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) update(change func(store.Tx) error) {
 	w.Helper()
-	_, err := w.db.Update(w.Context(), change)
-	require.NoError(w, err)
+	looptest.Write(w, w.db, change)
 }
 
 // instance adds a container that has run on the node.

@@ -6,19 +6,15 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestTargetGetsItsOwnMountPointOfAGrant(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	g := cluster.Grant{ID: "g", Tenant: "blue", Name: "media", Nodes: []cluster.GrantNode{{Node: "nas", MountPoint: "/"}, {Node: "client", MountPoint: "/nfs"}}}
-	_, err = db.Update(t.Context(), func(tx store.Tx) error { return state.Grants.Put(tx, g) })
-	require.NoError(t, err)
+	looptest.Write(t, db, func(tx store.Tx) error { return state.Grants.Put(tx, g) })
 	i := cluster.Instance{ID: "tv", Tenant: "blue", Node: "nas"}
 	i.Spec.HostMounts = []cluster.HostMount{{Grant: "media"}}
 	sent := moveSet{instances: []cluster.Instance{i}}.describe(db.Latest(), "client", "")
@@ -28,17 +24,14 @@ func TestTargetGetsItsOwnMountPointOfAGrant(t *testing.T) {
 }
 
 func TestRefusalNamesTheGrantsThatTheTargetLacks(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	g := cluster.Grant{ID: "g", Tenant: "blue", Name: "gpu", Nodes: []cluster.GrantNode{{Node: "a"}, {Node: "b"}}}
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return errors.Join(state.Grants.Put(tx, g), state.Nodes.Put(tx, cluster.Node{ID: "b"}))
 	})
-	require.NoError(t, err)
 	i := cluster.Instance{Tenant: "blue"}
 	i.Spec.Devices = []cluster.Device{{Grant: "gpu"}, {Grant: "usb"}, {Grant: "video"}}
-	err = (&targets{r: db.Latest(), members: []cluster.Instance{i}}).checkPins(cluster.Move{From: "a", To: "b"})
+	err := (&targets{r: db.Latest(), members: []cluster.Instance{i}}).checkPins(cluster.Move{From: "a", To: "b"})
 	if err == nil || !strings.Contains(err.Error(), "lacks grants usb, video,") {
 		t.Error(err)
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler/command"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -34,12 +34,10 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) fixture {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	f := fixture{t, db}
 	f.write(func(tx store.Tx) error {
-		return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: tenant, Name: tenant}), state.Usages.Put(tx, state.UsageRow{Tenant: tenant}))
+		return looptest.PutTenant(tx, cluster.Tenant{ID: tenant, Name: tenant})
 	})
 	for n := 1; n <= 3; n++ {
 		f.node(n, func(*cluster.Node) {})
@@ -51,8 +49,7 @@ func newFixture(t *testing.T) fixture {
 
 func (f fixture) write(change func(store.Tx) error) {
 	f.t.Helper()
-	_, err := f.db.Update(f.t.Context(), change)
-	require.NoError(f.t, err)
+	looptest.Write(f.t, f.db, change)
 }
 
 func put[T any](f fixture, table *store.Table[T], row T, change func(*T)) {

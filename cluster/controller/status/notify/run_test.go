@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -18,12 +17,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/apps/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/status/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/status/notify/send"
 	"github.com/ciaocloud/ciao/cluster/controller/status/survey"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -42,9 +41,7 @@ type world struct {
 func (*world) DeriveKey(string) ([]byte, error) { return make([]byte, 32), nil }
 
 func newWorld(t testing.TB) *world {
-	db, err := memstore.New().Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	w := &world{t: t, attempts: map[string][]cluster.Notification{}}
 	vault, err := secret.New(db, w)
 	require.NoError(t, err)
@@ -83,18 +80,11 @@ func (w *world) Send(ctx context.Context, to send.Target, n cluster.Notification
 }
 
 func (w *world) lead() {
-	ctx, cancel := context.WithCancel(w.t.Context())
-	done := make(chan error)
-	go func() { done <- w.Run(ctx, loop.Env{Store: w.Store, Logger: slog.New(slog.DiscardHandler)}) }()
-	w.resign = func() {
-		cancel()
-		require.NoError(w.t, <-done)
-	}
+	w.resign = looptest.Lead(w.t, loop.Env{Store: w.Store}, w.Run)
 }
 
 func (w *world) change(edit func(store.Tx) error) {
-	_, err := w.Store.Update(w.t.Context(), edit)
-	require.NoError(w.t, err)
+	looptest.Write(w.t, w.Store, edit)
 }
 
 func (w *world) setNode(to cluster.NodeState) {
@@ -104,7 +94,7 @@ func (w *world) setNode(to cluster.NodeState) {
 func (w *world) addTenant(name string) (id string) {
 	id = uuid.NewString()
 	w.change(func(tx store.Tx) error {
-		return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: id, Name: name}), state.Usages.Put(tx, state.UsageRow{Tenant: id}))
+		return looptest.PutTenant(tx, cluster.Tenant{ID: id, Name: name})
 	})
 	return id
 }

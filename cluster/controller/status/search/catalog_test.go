@@ -12,32 +12,25 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 )
 
 func open(t testing.TB) *store.DB {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	return db
 }
 
 func put[T any](t testing.TB, db *store.DB, table *store.Table[T], rows ...T) {
 	t.Helper()
 	for chunk := range slices.Chunk(rows, 100) {
-		_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
+		looptest.Write(t, db, func(tx store.Tx) (err error) {
 			for _, row := range chunk {
 				err = errors.Join(err, table.Put(tx, row))
 			}
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 	}
 }
 

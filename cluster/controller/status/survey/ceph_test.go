@@ -3,16 +3,14 @@ package survey
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestStatusOfVolumesInCeph(t *testing.T) {
@@ -36,9 +34,7 @@ func TestStatusOfVolumesInCeph(t *testing.T) {
 		"dead node":   {1, func(r *rows) { r.n.State, r.i.State = cluster.NodeMissing, cluster.Missing }, "error instance missing", "needs no restore"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-			require.NoError(t, err)
-			defer db.Close()
+			db := looptest.Open(t)
 			r := rows{
 				cluster.Volume{ID: "v", Name: "data", Tenant: "blue", Instance: "i", Made: true, SizeMiB: 1000, Storage: cluster.StorageCeph, Content: cluster.ContentFiles},
 				cluster.Instance{ID: "i", Name: "db", Tenant: "blue", Kind: cluster.KindProcess, Node: "n", State: cluster.Active, Desired: cluster.WantActive},
@@ -47,10 +43,9 @@ func TestStatusOfVolumesInCeph(t *testing.T) {
 			if r.i.Spec.Restart = cluster.RestartAnyNode; c.change != nil {
 				c.change(&r)
 			}
-			_, err = db.Update(t.Context(), func(tx store.Tx) error {
+			looptest.Write(t, db, func(tx store.Tx) error {
 				return errors.Join(state.Nodes.Put(tx, r.n), state.Volumes.Put(tx, r.v), state.Instances.Put(tx, r.i))
 			})
-			require.NoError(t, err)
 			spaces := map[string]cluster.Space{"n": {Volumes: map[string]cluster.DataUse{"v": {UsedMiB: c.used, SizeMiB: 1000}}}}
 			whole, divided := func(node string) cluster.Space { return spaces[node] }, SpaceByTenant{Store: db.Latest()}
 			for _, spaceOf := range []func(string) cluster.Space{whole, divided.Of("blue", whole)} {

@@ -7,22 +7,18 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/status/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestRestoreWithoutANodeOfItsGrant(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	r := cluster.Restore{ID: "r", Tenant: "blue", Instance: "z", State: cluster.CopyRunning, Reason: state.NoRestoreNode + "node"}
 	i := cluster.Instance{ID: "z", Name: "z", Tenant: "blue", State: cluster.Pending, Desired: cluster.WantActive, Reason: "its node is gone", Restoring: r.ID}
 	i.Spec.Devices = []cluster.Device{{Grant: "zig"}}
-	_, err = db.Update(t.Context(), func(tx store.Tx) error { return errors.Join(state.Restores.Put(tx, r), state.Instances.Put(tx, i)) })
-	require.NoError(t, err)
+	looptest.Write(t, db, func(tx store.Tx) error { return errors.Join(state.Restores.Put(tx, r), state.Instances.Put(tx, i)) })
 	const remedy = "ciao update grant zig"
 	s := Survey{Store: db.Latest(), Now: time.Now()}
 	if next := s.afterGrants(attention.Recovery("instance", "z", attention.Copies{Backup: "b"}), i.ID); !strings.Contains(next.Advice, remedy) {

@@ -3,35 +3,26 @@ package survey
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/status/attention"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestOnlyOperatorsHearOfControllers(t *testing.T) {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	db := looptest.Open(t)
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return errors.Join(
 			state.Nodes.Put(tx, cluster.Node{ID: "1", Hostname: "first"}),
 			state.Controllers.Put(tx, cluster.Controller{Node: "1", Role: cluster.ControllerVoter, Down: time.Now()}),
 			state.Controllers.Put(tx, cluster.Controller{Node: "2", Role: cluster.ControllerVoter}))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	machines := Machines{Node: func(cluster.Node) *cluster.Concern { return nil }}
 	for scope, want := range map[string][]string{state.Operator: {"controller/first/controller-down", "controller//even-voters"}, "tenant": nil} {
 		var got []string
@@ -46,10 +37,8 @@ func TestOnlyOperatorsHearOfControllers(t *testing.T) {
 
 func TestCutLinkIsToldFromADeadMachine(t *testing.T) {
 	for says, unreached := range map[string][]uint64{"the leader on m1 cannot reach it; it still runs, and m2 reaches it": nil, "the node is missing, with": {3}} {
-		db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-		require.NoError(t, err)
-		defer db.Close()
-		_, err = db.Update(t.Context(), func(tx store.Tx) (err error) {
+		db := looptest.Open(t)
+		looptest.Write(t, db, func(tx store.Tx) (err error) {
 			for member := uint64(1); member <= 3; member++ {
 				n := cluster.Node{ID: fmt.Sprint(member), Hostname: fmt.Sprint("m", member), State: cluster.NodeReady}
 				c := cluster.Controller{Node: n.ID, Role: cluster.ControllerVoter, Member: member, Report: cluster.ControllerReport{Member: member, Unreached: unreached}}
@@ -60,7 +49,6 @@ func TestCutLinkIsToldFromADeadMachine(t *testing.T) {
 			}
 			return errors.Join(err, state.Offices.Put(tx, state.Office{Key: state.Leader, Holder: "m1"}))
 		})
-		require.NoError(t, err)
 		machines := Machines{Node: func(n cluster.Node) *cluster.Concern { return attention.Node(n, cluster.Amount{}) }}
 		if first := (Survey{Store: db.Latest(), Now: time.Now()}).Report(state.Operator, machines).Entries[0]; !strings.Contains(first.Summary, says) {
 			t.Errorf("the first entry is %q, want %q", first.Summary, says)

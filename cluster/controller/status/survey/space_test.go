@@ -2,16 +2,14 @@ package survey
 
 import (
 	"errors"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestSpaceWarnings(t *testing.T) {
@@ -36,9 +34,7 @@ func TestSpaceWarnings(t *testing.T) {
 		"only its own data":     {room: 500, filling: true, want: "there: volume data (320 MiB), instance db (40 MiB)"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-			require.NoError(t, err)
-			defer db.Close()
+			db := looptest.Open(t)
 			r := rows{
 				cluster.Volume{ID: "v", Name: "data", Tenant: "blue", Node: "n", Instance: "i", Made: true},
 				cluster.Instance{ID: "i", Name: "db", Tenant: "blue", Node: "n", State: cluster.Active, Desired: cluster.WantActive},
@@ -47,11 +43,10 @@ func TestSpaceWarnings(t *testing.T) {
 			if c.change != nil {
 				c.change(&r)
 			}
-			_, err = db.Update(t.Context(), func(tx store.Tx) error {
+			looptest.Write(t, db, func(tx store.Tx) error {
 				return errors.Join(state.Nodes.Put(tx, cluster.Node{ID: "n"}), state.Volumes.Put(tx, r.volume), state.Instances.Put(tx, r.instance),
 					state.Repositories.Put(tx, r.repository), state.Volumes.Put(tx, cluster.Volume{ID: "foreign", Tenant: "green", Node: "n", Made: true}))
 			})
-			require.NoError(t, err)
 			use := func(used, copied int64) cluster.DataUse {
 				return cluster.DataUse{UsedMiB: used, CopiedMiB: copied, Filling: c.filling}
 			}

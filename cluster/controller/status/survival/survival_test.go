@@ -3,16 +3,14 @@ package survival
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // world begins as three nodes with Ceph, and a service whose instance on node a has a volume there.
@@ -62,17 +60,14 @@ func newWorld() *world {
 }
 
 func (w *world) forecast(t *testing.T) cluster.Survival {
-	db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	defer db.Close()
+	db := looptest.Open(t)
 	w.service.Current.Spec = w.db.Spec
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	looptest.Write(t, db, func(tx store.Tx) error {
 		return errors.Join(state.Services.Put(tx, w.service), state.Repositories.Put(tx, w.repository),
 			state.Subnets.Put(tx, cluster.Subnet{ID: "net", Tenant: "blue", CNCI: "cnci"}),
 			put(tx, state.Instances.Put, append(w.others, w.db)), put(tx, state.Volumes.Put, w.volumes), put(tx, state.Nodes.Put, w.nodes),
 			put(tx, state.Controllers.Put, w.controllers), put(tx, state.Backups.Put, w.backups), put(tx, state.Grants.Put, w.grants))
 	})
-	require.NoError(t, err)
 	return New(db.Latest(), w.Settings).Service(w.service)
 }
 

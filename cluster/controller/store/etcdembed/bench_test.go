@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdstore"
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdtest"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -128,9 +129,9 @@ func openExternal(b *testing.B) (stores []*store.DB) {
 	b.Helper()
 	etcd := etcdtest.NewRealistic(b)
 	roots, err := certs.LoadPool(etcd.CA)
-	must(b, err)
+	require.NoError(b, err)
 	pair, err := tls.LoadX509KeyPair(etcd.Certificate, etcd.Key)
-	must(b, err)
+	require.NoError(b, err)
 	for _, endpoint := range etcd.Direct() {
 		db, err := etcdstore.Open(b.Context(), etcdstore.Config{
 			Endpoints: []string{endpoint},
@@ -138,7 +139,7 @@ func openExternal(b *testing.B) (stores []*store.DB) {
 			Prefix:    "ciao",
 			Log:       slog.New(slog.DiscardHandler),
 		}, benchSchema)
-		must(b, err)
+		require.NoError(b, err)
 		b.Cleanup(func() { db.Close() })
 		stores = append(stores, db)
 	}

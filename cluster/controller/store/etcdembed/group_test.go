@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 const (
@@ -20,13 +21,6 @@ const (
 	// election interrupts. The other tests use long timeouts, which prevent such elections.
 	brisk, steady = 1, 5
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // eventually repeats try until it succeeds.
 func eventually(t testing.TB, what string, try func() error) {
@@ -93,7 +87,7 @@ func (g *group) machine() *member {
 func (g *group) grow(voters int) []*member {
 	g.t.Helper()
 	first := g.machine()
-	must(g.t, start(g.t, etcdembed.Config{Dir: first.dir}).Close())
+	require.NoError(g.t, start(g.t, etcdembed.Config{Dir: first.dir}).Close())
 	first.run()
 	for range voters - 1 {
 		first.promote(first.add(g.machine()).run())
@@ -136,7 +130,7 @@ func (m *member) run() *member {
 	m.g.t.Helper()
 	ctx, cancel := context.WithTimeout(m.g.t.Context(), patience)
 	defer cancel()
-	must(m.g.t, m.start().Ready(ctx))
+	require.NoError(m.g.t, m.start().Ready(ctx))
 	return m
 }
 
@@ -149,7 +143,7 @@ func (m *member) add(learner *member) *member {
 		id, err = m.AddLearner(t.Context(), learner.address)
 		return err
 	})
-	must(t, etcdembed.PrepareJoin(learner.dir, fmt.Sprint(id), m.Token(), []string{m.address}))
+	require.NoError(t, etcdembed.PrepareJoin(learner.dir, fmt.Sprint(id), m.Token(), []string{m.address}))
 	return learner
 }
 
@@ -208,7 +202,7 @@ func outrun(t testing.TB, s *etcdembed.Server) {
 		})
 	}
 	writing.Wait()
-	must(t, ctx.Err())
+	require.NoError(t, ctx.Err())
 }
 
 func dump(ctx context.Context, b store.Backend) (_ store.Revision, rows []store.RawRow, _ error) {

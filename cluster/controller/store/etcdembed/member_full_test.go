@@ -32,8 +32,8 @@ func TestReplicatedDisksFill(t *testing.T) {
 	freeFirst := occupy(t, filepath.Dir(stops.dir), 30<<20)
 	stops.stopsWith(etcdembed.ErrDiskFull)
 	<-db.Done()
-	must(t, expect(db.Err(), etcdembed.ErrDiskFull))
-	must(t, stops.Close())
+	require.NoError(t, expect(db.Err(), etcdembed.ErrDiskFull))
+	require.NoError(t, stops.Close())
 	roomy.put("counters/a", `{"ID":"a"}`)
 
 	needed := func(want bool) {
@@ -45,7 +45,7 @@ func TestReplicatedDisksFill(t *testing.T) {
 		})
 	}
 	needed(false)
-	must(t, roomy.Kill())
+	require.NoError(t, roomy.Kill())
 	needed(true)
 	roomy.run()
 
@@ -123,7 +123,7 @@ func TestReplicatedDefragmentation(t *testing.T) {
 	for range 40 {
 		leader.put("t/large", fill)
 	}
-	must(t, shared{leader.Server}.Compact(t.Context()))
+	require.NoError(t, shared{leader.Server}.Compact(t.Context()))
 	const large = 32 << 20
 	size := func() int64 {
 		_, _, bytes := leader.Sizes()
@@ -131,13 +131,13 @@ func TestReplicatedDefragmentation(t *testing.T) {
 	}
 	eventually(t, "free pages", func() error {
 		leader.put("t/small", "1")
-		must(t, leader.Move())
+		require.NoError(t, leader.Move())
 		if used, _ := leader.Backend().Size(); size()-used <= large {
 			return errors.New("they are still in use")
 		}
 		return nil
 	})
-	must(t, leader.Tidy())
+	require.NoError(t, leader.Tidy())
 	if size() < large || !leader.Leads() {
 		t.Fatalf("out of turn: %d bytes, leads: %v", size(), leader.Leads())
 	}

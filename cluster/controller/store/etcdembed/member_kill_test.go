@@ -43,7 +43,7 @@ func runMember(dir, address string) error {
 // command runs the member in a process that is killed when the test ends.
 func (m *member) command() *exec.Cmd {
 	self, err := os.Executable()
-	must(m.g.t, err)
+	require.NoError(m.g.t, err)
 	cmd := exec.CommandContext(m.g.t.Context(), self)
 	cmd.Env = append(os.Environ(), memberDir+"="+m.dir, memberAddress+"="+m.address)
 	cmd.Stderr = os.Stderr
@@ -57,8 +57,8 @@ func (m *member) interrupt() {
 	for limit := 4 * time.Millisecond; limit < 300*time.Millisecond; limit = limit * 3 / 2 {
 		cmd := m.command()
 		pipe, err := cmd.StdoutPipe()
-		must(t, err)
-		must(t, cmd.Start())
+		require.NoError(t, err)
+		require.NoError(t, cmd.Start())
 		lines := bufio.NewScanner(pipe)
 		lines.Scan()
 		// The moment is random on purpose: nothing can be waited for.
@@ -77,7 +77,7 @@ func TestReplicatedKilledWhileSharingAndJoining(t *testing.T) {
 	first, second := g.machine(), g.machine()
 	first.Server = start(t, etcdembed.Config{Dir: first.dir})
 	first.put("t/old", "1")
-	must(t, first.Close())
+	require.NoError(t, first.Close())
 	first.interrupt()
 	first.run().add(second).interrupt()
 	first.promote(second.run())
@@ -93,14 +93,14 @@ func TestReplicatedRemovesAMemberThatDoesNotRead(t *testing.T) {
 	g := newGroup(t, brisk)
 	first := g.grow(1)[0]
 	frozen := first.add(g.machine()).run()
-	must(t, frozen.Close())
+	require.NoError(t, frozen.Close())
 	process := frozen.command()
-	must(t, process.Start())
+	require.NoError(t, process.Start())
 	t.Cleanup(func() { process.Wait() })
 	first.promote(frozen)
 	first.promote(first.add(g.machine()).run()) // needs the process's vote, so it is connected
 
-	must(t, process.Process.Signal(syscall.SIGSTOP))
+	require.NoError(t, process.Process.Signal(syscall.SIGSTOP))
 	for range 32 { // more than the socket buffers hold
 		first.put("t/large", strings.Repeat("x", 512<<10))
 	}

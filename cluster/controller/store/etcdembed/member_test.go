@@ -57,15 +57,15 @@ func TestReplicatedFromLoneAndBack(t *testing.T) {
 	first.Server = start(t, etcdembed.Config{Dir: first.dir})
 	first.put("t/old", "1")
 	outrun(t, first.Server)
-	must(t, first.Close())
+	require.NoError(t, first.Close())
 
 	first.start().add(second)
 	first.add(third)
 	id, err := first.AddLearner(ctx, second.address)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = first.AddLearner(ctx, newAddress())
-	must(t, expect(err, store.ErrConflict))
-	must(t, expect(first.Promote(ctx, id), store.ErrConflict)) // it does not run
+	require.NoError(t, expect(err, store.ErrConflict))
+	require.NoError(t, expect(first.Promote(ctx, id), store.ErrConflict)) // it does not run
 	if unreached := first.Unreached(ctx); len(unreached) != 2 {
 		t.Errorf("unreached: %x", unreached)
 	}
@@ -74,11 +74,11 @@ func TestReplicatedFromLoneAndBack(t *testing.T) {
 	}
 	third.run().has("t/old", "1")
 	third.put("t/new", "2") // a learner commits, too
-	must(t, expect(first.Remove(ctx, first.ID()), store.ErrConflict))
+	require.NoError(t, expect(first.Remove(ctx, first.ID()), store.ErrConflict))
 	third.promote(second)
-	must(t, first.Promote(ctx, second.ID()))
+	require.NoError(t, first.Promote(ctx, second.ID()))
 
-	must(t, third.Close())
+	require.NoError(t, third.Close())
 	_, err = etcdembed.Start(ctx, config(t, third.dir))
 	if !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), "controller.store.listen") {
 		t.Errorf("a member without its peers: %v", err)
@@ -88,7 +88,7 @@ func TestReplicatedFromLoneAndBack(t *testing.T) {
 	first.remove(first)
 	first.stopsWith(etcdembed.ErrRemoved)
 	second.remove(first)
-	must(t, second.Close())
+	require.NoError(t, second.Close())
 	second.Server = start(t, etcdembed.Config{Dir: second.dir})
 	second.has("t/old", "1")
 	second.has("t/new", "2")
@@ -127,7 +127,7 @@ func TestReplicatedLeaderIsReplaced(t *testing.T) {
 		})
 	}
 	progress()
-	must(t, lost.Kill())
+	require.NoError(t, lost.Kill())
 	progress()
 	eventually(t, "removing a needed voter", func() error { return expect(rest[0].Remove(ctx, rest[1].ID()), store.ErrConflict) })
 	replacement := rest[0].add(g.machine()).run()
@@ -136,7 +136,7 @@ func TestReplicatedLeaderIsReplaced(t *testing.T) {
 	cancel()
 	<-ended
 
-	must(t, rest[0].Close())
+	require.NoError(t, rest[0].Close())
 	replacement.put("u/last", "x")
 	var rows []store.RawRow
 	eventually(t, "read", func() (err error) {
@@ -159,30 +159,30 @@ func TestReplicatedQuorumIsLostAndRestored(t *testing.T) {
 	g.grow(3)
 	survivor, lost := g.leader()
 	survivor.put("t/kept", "1")
-	must(t, errors.Join(lost[0].Kill(), lost[1].Kill()))
+	require.NoError(t, errors.Join(lost[0].Kill(), lost[1].Kill()))
 	// This write must not wait for etcd's own timeout, which has another error.
 	err := survivor.write(ctx, "t/pending", "1")
 	if !errors.Is(err, etcdembed.ErrNoQuorum) && !errors.Is(err, etcdembed.ErrLeaderLost) {
 		t.Errorf("a write while the quorum goes: %v", err)
 	}
 	_, err = survivor.Backend().Current(ctx)
-	must(t, expect(err, etcdembed.ErrNoQuorum))
+	require.NoError(t, expect(err, etcdembed.ErrNoQuorum))
 	eventually(t, "a later write", func() error { return expect(survivor.write(ctx, "t/pending", "1"), etcdembed.ErrNoQuorum) })
-	must(t, survivor.Close())
+	require.NoError(t, survivor.Close())
 	if unreached := survivor.start().Unreached(ctx); len(unreached) != 2 {
 		t.Errorf("unreached after a start without a quorum: %x", unreached)
 	}
 	token := survivor.Token()
-	must(t, survivor.Close())
+	require.NoError(t, survivor.Close())
 
 	stopped, err := etcdembed.ReadStopped(survivor.config())
-	must(t, err)
+	require.NoError(t, err)
 	snapshot, err := stopped.Snapshot(ctx)
-	must(t, err)
+	require.NoError(t, err)
 	_, err = etcdembed.Restore(ctx, survivor.config(), snapshot.Rows, false)
-	must(t, expect(err, store.ErrExists))
+	require.NoError(t, expect(err, store.ErrExists))
 	_, err = etcdembed.Restore(ctx, survivor.config(), snapshot.Rows, true)
-	must(t, err)
+	require.NoError(t, err)
 	survivor.run().has("t/kept", "1")
 	if members, err := survivor.Members(ctx); err != nil || len(members) != 1 || survivor.Token() == token {
 		t.Errorf("after the restore: %+v, %v, token %q", members, err, token)
@@ -190,7 +190,7 @@ func TestReplicatedQuorumIsLostAndRestored(t *testing.T) {
 	if status, err := lost[0].start().Send(ctx, survivor.address, survivor.ID()); err == nil {
 		t.Errorf("a former member is answered with %d", status)
 	}
-	must(t, lost[0].Kill())
+	require.NoError(t, lost[0].Kill())
 	survivor.add(lost[0]).run().has("t/kept", "1")
 	if aside, _ := filepath.Glob(filepath.Join(lost[0].dir, "earlier-*", "member", "wal")); len(aside) != 1 {
 		t.Errorf("the former store is kept in %v", aside)
@@ -205,7 +205,7 @@ func TestReplicatedHandOver(t *testing.T) {
 	g := newGroup(t, steady)
 	g.grow(3)
 	moved, rest := g.leader()
-	must(t, moved.Close())
+	require.NoError(t, moved.Close())
 	if !rest[0].Leads() && !rest[1].Leads() {
 		t.Error("the leader has not handed over")
 	}
@@ -215,7 +215,7 @@ func TestReplicatedHandOver(t *testing.T) {
 	defer cancel()
 	moved.address = newAddress()
 	moved.run().has("t/missed", "1")
-	must(t, moved.write(ctx, "t/after", "1")) // the first entry after the snapshot
+	require.NoError(t, moved.write(ctx, "t/after", "1")) // the first entry after the snapshot
 	members, err := rest[0].Members(ctx)
 	if want := (etcdembed.Member{ID: moved.ID(), Address: moved.address, Started: true}); !slices.Contains(members, want) {
 		t.Errorf("members %+v (%v), want %+v among them", members, err, want)
@@ -230,16 +230,16 @@ func TestReplicatedMemberLosesItsFiles(t *testing.T) {
 	g, ctx := newGroup(t, steady), t.Context()
 	first := g.grow(1)[0]
 	second := first.add(g.machine()).run()
-	must(t, expect(etcdembed.Erase(second.dir), store.ErrConflict))
-	must(t, etcdembed.PrepareJoin(second.dir, fmt.Sprint(second.ID()), first.Token(), []string{first.address})) // repeated while it runs
-	must(t, errors.Join(second.Close(), etcdembed.Erase(second.dir), etcdembed.Erase(second.dir)))
+	require.NoError(t, expect(etcdembed.Erase(second.dir), store.ErrConflict))
+	require.NoError(t, etcdembed.PrepareJoin(second.dir, fmt.Sprint(second.ID()), first.Token(), []string{first.address})) // repeated while it runs
+	require.NoError(t, errors.Join(second.Close(), etcdembed.Erase(second.dir), etcdembed.Erase(second.dir)))
 	_, err := os.Stat(second.dir)
-	must(t, expect(err, os.ErrNotExist))
+	require.NoError(t, expect(err, os.ErrNotExist))
 	_, err = etcdembed.Start(ctx, second.config())
-	must(t, expect(err, store.ErrNotFound))
+	require.NoError(t, expect(err, store.ErrNotFound))
 	first.add(second)
 	_, err = etcdembed.Start(ctx, second.config())
-	must(t, expect(err, store.ErrConflict))
+	require.NoError(t, expect(err, store.ErrConflict))
 
 	former := second.Server
 	first.remove(second)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // scribble makes random transactions, of which some lose a comparison or change nothing.
@@ -44,32 +45,32 @@ func scribble(t *testing.T, s *etcdembed.Server, random *rand.Rand) {
 func TestReadStopped(t *testing.T) {
 	ctx, random, c := t.Context(), rand.New(rand.NewPCG(1, 2)), config(t, quickDirectory(t))
 	_, err := etcdembed.ReadStopped(c)
-	must(t, expect(err, store.ErrNotFound))
+	require.NoError(t, expect(err, store.ErrNotFound))
 	s := start(t, c)
 	scribble(t, s, random)
-	must(t, shared{s}.Compact(ctx))
+	require.NoError(t, shared{s}.Compact(ctx))
 	scribble(t, s, random)
 	_, err = etcdembed.ReadStopped(c)
-	must(t, expect(err, store.ErrConflict))
-	must(t, s.Close())
+	require.NoError(t, expect(err, store.ErrConflict))
+	require.NoError(t, s.Close())
 	database := filepath.Join(c.Dir, "etcd/member/snap/db")
 	older, err := os.ReadFile(database)
-	must(t, err)
+	require.NoError(t, err)
 
 	s = start(t, c)
 	scribble(t, s, random)
 	_, err = s.Client().Put(ctx, "maintenance", "")
-	must(t, err)
-	must(t, s.RaiseAlarm(ctx))
+	require.NoError(t, err)
+	require.NoError(t, s.RaiseAlarm(ctx))
 	scribble(t, s, random)
 	_, err = s.Client().AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: s.ID(), Alarm: pb.AlarmType_NOSPACE})
-	must(t, err)
+	require.NoError(t, err)
 	scribble(t, s, random)
 	wantRevision, want, err := dump(ctx, s.Backend())
-	must(t, errors.Join(err, s.Close(), os.WriteFile(database, older, 0o600)))
+	require.NoError(t, errors.Join(err, s.Close(), os.WriteFile(database, older, 0o600)))
 
 	b, err := etcdembed.ReadStopped(c)
-	must(t, err)
+	require.NoError(t, err)
 	revision, got, err := dump(ctx, b)
 	if diff := cmp.Diff(want, got); err != nil || diff != "" || revision != wantRevision || len(want) == 0 {
 		t.Errorf("revision %d, want %d; %v; rows (-want +got): %s", revision, wantRevision, err, diff)
@@ -77,7 +78,7 @@ func TestReadStopped(t *testing.T) {
 	if after, err := os.ReadFile(database); err != nil || !bytes.Equal(after, older) {
 		t.Errorf("the database was changed (%v)", err)
 	}
-	must(t, os.Truncate(database, 8192))
+	require.NoError(t, os.Truncate(database, 8192))
 	if _, err := etcdembed.ReadStopped(c); err == nil {
 		t.Error("a database that was cut off is read")
 	}

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -53,12 +54,12 @@ func newCluster(t testing.TB, realistic bool) *Cluster {
 	c := &Cluster{t: t, realistic: realistic, directory: t.TempDir(), addresses: addresses(t, realistic)}
 	c.CA, c.Certificate, c.Key = c.file("ca.pem"), c.file("client.pem"), c.file("client-key.pem")
 	authority, err := certs.NewAuthority("etcd", 0)
-	must(t, err)
-	must(t, certs.SaveCertificate(c.CA, authority.Certificate))
+	require.NoError(t, err)
+	require.NoError(t, certs.SaveCertificate(c.CA, authority.Certificate))
 	save := func(subject certs.Subject, certificate, key string) {
 		pair, err := authority.Issue(subject)
-		must(t, err)
-		must(t, pair.Save(certificate, key))
+		require.NoError(t, err)
+		require.NoError(t, pair.Save(certificate, key))
 	}
 	save(certs.User("controller", "etcd"), c.Certificate, c.Key)
 	save(certs.Subject{User: "member", Tenants: []string{"etcd"}, Names: []string{"127.0.0.1"}}, c.file("member.pem"), c.file("member-key.pem"))
@@ -111,10 +112,10 @@ func (c *Cluster) start(i int) {
 	}
 	config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 	member, err := embed.StartEtcd(config)
-	must(c.t, err)
+	require.NoError(c.t, err)
 	c.members[i] = member
 	c.doors[i], err = openDoor(at.clients.Host, at.own.Host)
-	must(c.t, err)
+	require.NoError(c.t, err)
 }
 
 func (c *Cluster) await(i int) {
@@ -169,7 +170,7 @@ func addresses(t testing.TB, securePeers bool) (all [size]address) {
 	for i := range all {
 		for _, free := range []*url.URL{&all[i].peers, &all[i].own, &all[i].clients} {
 			listener, err := net.Listen("tcp", "127.0.0.1:0")
-			must(t, err)
+			require.NoError(t, err)
 			defer listener.Close() // at the end, so that all differ
 			*free = url.URL{Scheme: "https", Host: listener.Addr().String()}
 		}
@@ -179,11 +180,4 @@ func addresses(t testing.TB, securePeers bool) (all [size]address) {
 		}
 	}
 	return all
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -12,28 +12,21 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 )
 
 func TestWarnsOnceEachTimeTheStoreFills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.Open(t.Context(), state.Schema(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
-		_, err = db.Update(t.Context(), func(tx store.Tx) error {
+		db := looptest.Open(t)
+		looptest.Write(t, db, func(tx store.Tx) error {
 			return errors.Join(
 				state.Tenants.Put(tx, cluster.Tenant{ID: "1", Name: "blue"}),
 				state.Tenants.Put(tx, cluster.Tenant{ID: "2", Name: "green"}),
 				state.Images.Put(tx, cluster.Image{ID: "i", Tenant: "1", Bytes: 1 << 30}),
 				state.Workloads.Put(tx, cluster.Workload{ID: "w", Tenant: "2"}))
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		var used atomic.Int64
 		go Run(t.Context(), loop.Env{
 			Store:     db,

@@ -18,6 +18,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // Image describes a container image.
@@ -44,11 +46,11 @@ func (f Files) Tar(t testing.TB) []byte {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	for _, name := range slices.Sorted(maps.Keys(f)) {
-		must(t, w.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(f[name]))}))
+		require.NoError(t, w.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(f[name]))}))
 		_, err := w.Write(f[name])
-		must(t, err)
+		require.NoError(t, err)
 	}
-	must(t, w.Close())
+	require.NoError(t, w.Close())
 	return out.Bytes()
 }
 
@@ -124,11 +126,11 @@ func (i Image) compress(t testing.TB, layer []byte) []byte {
 		var out bytes.Buffer
 		w := gzip.NewWriter(&out)
 		_, err := w.Write(layer)
-		must(t, cmp.Or(err, w.Close()))
+		require.NoError(t, cmp.Or(err, w.Close()))
 		return out.Bytes()
 	case "zstd":
 		w, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
-		must(t, err)
+		require.NoError(t, err)
 		return w.EncodeAll(layer, nil)
 	}
 	return layer
@@ -136,13 +138,6 @@ func (i Image) compress(t testing.TB, layer []byte) []byte {
 
 func encode(t testing.TB, value any) []byte {
 	text, err := json.Marshal(value)
-	must(t, err)
+	require.NoError(t, err)
 	return text
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

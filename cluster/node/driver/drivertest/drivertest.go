@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/node/driver"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // Patience is how long the suite waits for a condition. It is long, so that a test only fails if
@@ -151,7 +152,7 @@ func (s *suite) needs(has bool, what string) {
 	switch {
 	case has:
 	case slices.Contains(s.Skips, s.name):
-		s.Skipf("the carrier lacks %s", what)
+		require.NotApplicable(s, "the carrier lacks "+what)
 	default:
 		s.Fatalf("the carrier lacks %s, and its harness does not name %s in Skips", what, s.name)
 	}

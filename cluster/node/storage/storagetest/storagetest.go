@@ -137,7 +137,7 @@ func fromVolume(t *testing.T, h Harness, content cluster.VolumeContent) {
 func grow(t *testing.T, h Harness, content cluster.VolumeContent) {
 	grower, able := h.Driver.(storage.Grower)
 	if !able {
-		t.Skip("the driver cannot grow volumes")
+		require.NotApplicable(t, "the driver cannot grow volumes")
 	}
 	v := volume(content)
 	if err := grower.Grow(t.Context(), v.ID, 32); !errors.Is(err, cluster.ErrNotFound) {

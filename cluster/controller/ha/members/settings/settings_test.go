@@ -13,9 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/apps/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/ha/members"
 	"github.com/ciaocloud/ciao/cluster/controller/ha/members/settings"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -29,9 +28,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T) world {
-	db, err := memstore.Open(t.Context(), state.Schema(), nil)
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
+	db := looptest.Open(t)
 	authority, err := certs.NewAuthority("test", 0)
 	require.NoError(t, err)
 	vault, err := secret.New(db, authority)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -15,11 +14,10 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/loop/looptest"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
-	"github.com/ciaocloud/ciao/cluster/controller/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/internal/task"
-	"github.com/ciaocloud/ciao/internal/require"
 )
 
 const source, target, installedToken = "source", "target", 5
@@ -47,9 +45,7 @@ type world struct {
 
 func inWorld(t *testing.T, onSource, onTarget string, story func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := memstore.Open(t.Context(), state.Schema(), slog.New(slog.DiscardHandler))
-		require.NoError(t, err)
-		defer db.Close()
+		db := looptest.Open(t)
 		w := &world{T: t, db: db, has: map[string]string{source: onSource, target: onTarget}, fault: func() bool { return false }}
 		w.setNode(source, cluster.NodeReady, false)
 		w.setNode(target, cluster.NodeReady, false)
@@ -60,8 +56,7 @@ func inWorld(t *testing.T, onSource, onTarget string, story func(*world)) {
 
 func (w *world) write(change func(store.Tx) error) {
 	w.Helper()
-	_, err := w.db.Update(w.Context(), change)
-	require.NoError(w, err)
+	looptest.Write(w, w.db, change)
 }
 
 func (w *world) setNode(id string, condition cluster.NodeState, evacuated bool) {
@@ -87,14 +82,7 @@ func (w *world) setMove(phase cluster.MovePhase) {
 
 // lead runs the loop until stop is called.
 func (w *world) lead() (stop func()) {
-	ctx, cancel := context.WithCancel(w.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := Run(ctx, loop.Env{Store: w.db, Logger: slog.New(slog.DiscardHandler), Tasks: w.run}); err != nil {
-			w.Error(err)
-		}
-	})
-	return func() { cancel(); running.Wait() }
+	return looptest.Lead(w, loop.Env{Store: w.db, Tasks: w.run}, Run)
 }
 
 func (w *world) run(_ context.Context, node string, request task.Request, _ task.Report) (result task.Result, err error) {
