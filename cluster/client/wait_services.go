@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/advice"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -193,7 +194,8 @@ func (g ServiceGoal) reached(s api.Service, exists bool) (bool, error) {
 	case g.Revision == 0 && stuck && s.Leaving > 0:
 		return false, nil
 	case s.State == api.ServicePaused:
-		return false, failed(cluster.ErrConflict, "the update of service %s is paused: %s; use `ciao update service %[1]s --resume`%[3]s", s.Name, serviceReason(s), rollbackHint(s))
+		paused := failed(cluster.ErrConflict, "the update of service %s is paused: %s", s.Name, serviceReason(s))
+		return false, advice.Add(paused, "use `ciao update service "+s.Name+" --resume`"+rollbackHint(s))
 	case s.State == api.ServiceFailed:
 		return false, failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, serviceReason(s), logsHint(s))
 	case s.State == api.ServiceDegraded && s.Failure != nil && s.Failure.Cause == api.CauseExit:

@@ -40,8 +40,8 @@ func problemsOf(err error) cluster.Problems {
 	return problems
 }
 
-// advice adapts the controller's remedies, which are written for the ciao command.
-var advice = strings.NewReplacer(
+// remedies adapts the controller's advice, which is written for the ciao command.
+var remedies = strings.NewReplacer(
 	"--force", "`discard_data = true`",
 	"--tenant, CIAO_TENANT_ID or the query parameter tenant", "the attribute tenant of the resource or the provider",
 	", or --port", "",
@@ -53,7 +53,7 @@ func (r reporter) warn(summary, format string, args ...any) {
 	if r.tenant != "" {
 		summary += " (tenant " + r.tenant + ")"
 	}
-	r.diagnostics.AddWarning(r.subject+" "+summary, advice.Replace(fmt.Sprintf(format, args...)))
+	r.diagnostics.AddWarning(r.subject+" "+summary, remedies.Replace(fmt.Sprintf(format, args...)))
 }
 
 // failed reports err, if any, at the attributes that it is about.
@@ -64,7 +64,7 @@ func (r reporter) failed(verb string, err error) bool {
 		r.diagnostics.AddAttributeError(at, summary, text)
 	}
 	if err != nil && len(problems) == 0 {
-		r.diagnostics.AddError(summary, advice.Replace(err.Error()))
+		r.diagnostics.AddError(summary, remedies.Replace(err.Error()))
 	}
 	return err != nil
 }
@@ -102,5 +102,5 @@ func (r reporter) locate(p cluster.FieldError) (at path.Path, value tftypes.Valu
 		}
 		value, members, items = inner, as[values](inner), as[[]tftypes.Value](inner)
 	}
-	return path.Root(pathStep.FindString(name)), value, name + ": " + advice.Replace(p.Problem)
+	return path.Root(pathStep.FindString(name)), value, name + ": " + remedies.Replace(p.Problem)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/advice"
 )
 
 // rotateSecret stores a value, and waits for the services that use it.
@@ -31,7 +32,7 @@ func rotateSecret(x *call, old, want secret) error {
 	if err := x.awaitUsers(users, rotated, !want.NoWait); err != nil {
 		return aftermath{fmt.Errorf("its new value is stored, but not all its services are ready: %s\n\n"+
 			"No rollback brings the old value back. If the new one is wrong, correct value_wo, and raise value_wo_version if you set it. "+
-			"If it is right, repair the service, or set `no_wait = true` to go on with the other changes of this plan. Then apply again", withoutRollback(err))}
+			"If it is right, repair the service, or set `no_wait = true` to go on with the other changes of this plan. Then apply again", advice.Omit(err))}
 	}
 	return nil
 }

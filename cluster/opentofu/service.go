@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/advice"
 )
 
 type service struct {
@@ -48,12 +49,6 @@ func staleService(x *call, old, _ service) (bool, error) {
 	}
 	s, err := x.Service(x.ctx, x.ref)
 	return s.Failure != nil && s.Failure.Cause == api.CauseExit, err
-}
-
-// withoutRollback returns the error of a wait for one service without the advice to roll back.
-func withoutRollback(err error) string {
-	text, _, _ := strings.Cut(err.Error(), "; use `ciao update service ")
-	return text
 }
 
 var services = kind[service]{
@@ -203,7 +198,7 @@ func updateService(x *call, old, want service) error {
 	}
 	_, err = x.WaitServices(x.ctx, []client.ServiceGoal{{Name: x.ref, Revision: applied.Revision}}, nil)
 	if errors.Is(err, cluster.ErrConflict) && len(want.Workload.Secrets) > 0 {
-		return fmt.Errorf("%s\n\nCheck its workload and the values of its secrets (%s), and apply again", withoutRollback(err), strings.Join(want.Workload.Secrets, ", "))
+		return fmt.Errorf("%s\n\nCheck its workload and the values of its secrets (%s), and apply again", advice.Omit(err), strings.Join(want.Workload.Secrets, ", "))
 	}
 	return err
 }
