@@ -82,14 +82,22 @@ func (h Host) AtLeast(major, minor int) bool {
 
 // Hardware describes the running machine.
 func (m *Monitor) Hardware(ctx context.Context) (h Hardware, err error) {
+	return m.HardwareWith(ctx, nil)
+}
+
+// HardwareWith is [Monitor.Hardware] with the processor of an earlier result from the same QEMU
+// process, or nil. Reading the processor takes one command for each of its features.
+func (m *Monitor) HardwareWith(ctx context.Context, known *Processor) (h Hardware, err error) {
 	if h.Host, err = m.Host(ctx); err != nil {
 		return h, err
 	}
-	processor, err := m.Processor(ctx, h.Host)
-	if err != nil {
-		return h, err
+	if h.Processor = known; known == nil {
+		processor, err := m.Processor(ctx, h.Host)
+		if err != nil {
+			return h, err
+		}
+		h.Processor = &processor
 	}
-	h.Processor = &processor
 	if h.NoQueueReset, err = m.noQueueReset(ctx); err != nil {
 		return h, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
@@ -36,7 +37,7 @@ func (d *Driver) Blueprint(ctx context.Context, id string) (json.RawMessage, err
 	} else if !running {
 		return nil, notLive("it is not running")
 	}
-	b, err := c.blueprint(ctx, described)
+	b, err := d.blueprint(ctx, c, described)
 	if err != nil {
 		return nil, driver.Classify(cluster.Wrap(err, "describe the virtual machine"))
 	}
@@ -46,13 +47,25 @@ func (d *Driver) Blueprint(ctx context.Context, id string) (json.RawMessage, err
 	return json.Marshal(b)
 }
 
-func (c carrier) blueprint(ctx context.Context, described description) (blueprint, error) {
+func (d *Driver) blueprint(ctx context.Context, c carrier, described description) (blueprint, error) {
 	b := blueprint{VCPUs: described.VCPUs, MemoryMiB: described.MemoryMiB, Base: described.Base, GuestAgent: described.GuestAgent}
 	err := c.talk(ctx, func(monitor *qemu.Monitor) (err error) {
-		b.Hardware, err = monitor.Hardware(ctx)
+		b.Hardware, err = d.hardware(ctx, c.ID, monitor)
 		return err
 	})
 	return b, err
+}
+
+// hardware describes a running machine. It reads the CPU once for each QEMU process.
+func (d *Driver) hardware(ctx context.Context, id string, monitor *qemu.Monitor) (qemu.Hardware, error) {
+	// A read from a QEMU that has been replaced fills an entry that is no longer in the map.
+	entry, _ := d.processors.LoadOrStore(id, new(atomic.Pointer[qemu.Processor]))
+	known := entry.(*atomic.Pointer[qemu.Processor])
+	h, err := monitor.HardwareWith(ctx, known.Load())
+	if err == nil {
+		known.Store(h.Processor)
+	}
+	return h, err
 }
 
 func parseBlueprint(encoded json.RawMessage) (b blueprint, err error) {

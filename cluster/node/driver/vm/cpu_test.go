@@ -94,6 +94,23 @@ func TestLiveMoveKeepsTheCPU(t *testing.T) {
 	}
 }
 
+func TestBlueprintHasTheCPUOfThisBoot(t *testing.T) {
+	require.Slow(t)
+	b := newBench(t).withOlderCPU(t)
+	instance := b.bootCPUID(t)
+	for _, want := range []bool{false, true} {
+		described, err := b.blueprint(t.Context(), b.carrier(instance.ID), description{})
+		require.NoError(t, err)
+		if has := slices.Contains(described.Processor.Features, "avx2"); has != want {
+			t.Errorf("avx2 is %t, want %t", has, want)
+		}
+		require.NoError(t, b.Stop(t.Context(), instance.ID, 0))
+		b.offer.Store(nil) // the next boot gets the default CPU
+		instance.Generation++
+		b.begin(t, instance)
+	}
+}
+
 // The levels are our own lists of features, and not every list makes a CPU that works.
 func TestLinuxBootsOnLevels(t *testing.T) {
 	require.Slow(t)
@@ -151,7 +168,7 @@ func TestLiveMoveWithoutPinning(t *testing.T) {
 	j.rewrite(`"processor"`, `"something"`)
 	j.succeeds(t)
 	to.types(t, j.commit(t).ID, "", "!")
-	if b, err := to.carrier(j.id).blueprint(t.Context(), description{}); err != nil || b.Processor.Model != "max" {
+	if b, err := to.blueprint(t.Context(), to.carrier(j.id), description{}); err != nil || b.Processor.Model != "max" {
 		t.Errorf("it arrived with %+v, %v", b.Processor, err)
 	}
 }

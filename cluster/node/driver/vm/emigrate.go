@@ -256,7 +256,7 @@ func (e *emigrant) prepareTarget(ctx context.Context) (qemu.Hardware, error) {
 	if !e.order.Live {
 		return qemu.Hardware{}, e.announce(ctx, request{Step: stepReceive}, e.mirrored)
 	}
-	b, err := e.carrier.blueprint(ctx, e.described)
+	b, err := e.driver.blueprint(ctx, e.carrier, e.described)
 	if err != nil {
 		return b.Hardware, err
 	}

@@ -95,7 +95,7 @@ func (m *immigrant) admit(ctx context.Context, r request) error {
 
 // verify refuses a new QEMU in which the guest would see other hardware.
 func (m *immigrant) verify(ctx context.Context, b blueprint) error {
-	made, err := m.monitor.Hardware(ctx)
+	made, err := m.driver.hardware(ctx, m.carrier.ID, m.monitor)
 	switch {
 	case err != nil:
 		return err

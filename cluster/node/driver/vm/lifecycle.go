@@ -104,6 +104,7 @@ func (c carrier) release(ctx context.Context, confirm func(context.Context) erro
 }
 
 func (d *Driver) spawn(ctx context.Context, c carrier, described description, accelerator qemu.Accelerator, turn *shim.Turn, adjust func(*qemu.Machine)) error {
+	d.processors.Delete(c.ID)
 	for _, ofLastRun := range []string{string(qemu.InternalError), string(qemu.Panicked), string(qemu.PreStart), copyFile} {
 		if err := os.RemoveAll(c.File(ofLastRun)); err != nil {
 			return err
@@ -236,6 +237,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 	if err == nil {
 		err = os.RemoveAll(c.Directory)
 	}
+	d.processors.Delete(id)
 	d.Changed(id)
 	return driver.Classify(cluster.Wrap(err, "delete the virtual machine"))
 }
