@@ -161,7 +161,8 @@ func reunion(view store.Reader, i cluster.Instance, returned cluster.Volume) str
 
 // restoring returns the reason why an instance must wait for its data; empty if it may start.
 func restoring(view store.Reader, i cluster.Instance) string {
-	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
+	volumes := slices.Collect(state.Volumes.By(view, state.ByInstance, i.ID)) // keeps i on the stack
+	for _, v := range volumes {
 		switch {
 		case v.Restoring != "":
 		case v.State == cluster.VolumeLost:
@@ -174,7 +175,7 @@ func restoring(view store.Reader, i cluster.Instance) string {
 	if !waits {
 		return ""
 	}
-	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
+	for _, v := range volumes {
 		if i.Restoring == "" && v.Restoring == restore.ID { // only the volume can be undeleted
 			return state.RestoreReason(restore, "volume", state.VolumeName(v))
 		}

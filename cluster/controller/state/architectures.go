@@ -141,9 +141,10 @@ func PreferredArchitecture(r store.Reader, overcommit cluster.Overcommit, i clus
 		return "", false
 	}
 	obstacle := placementObstacles(r, overcommit, []cluster.Instance{i})
+	own, firm := i.Node, firm || Grouped(r, i) // a loop that used i would move it to the heap
 	for n := range Nodes.All(r) {
-		if n.ID != i.Node && last.OrDefault().Allows(n.Architecture) && !n.Impaired && !n.SetAside() && obstacle(n) == "" {
-			return last.OrDefault(), firm || Grouped(r, i)
+		if n.ID != own && last.OrDefault().Allows(n.Architecture) && !n.Impaired && !n.SetAside() && obstacle(n) == "" {
+			return last.OrDefault(), firm
 		}
 	}
 	return "", false

@@ -63,12 +63,13 @@ func UsersNode(r store.Reader, v cluster.Volume, except string) (node string) {
 // MountedElsewhere says why an instance must not start on its node: a sharer of one of its volumes
 // may be running on another one. It is empty if there is no such sharer.
 func MountedElsewhere(r store.Reader, i cluster.Instance) string {
-	for v := range Volumes.By(r, ByInstance, i.ID) {
+	id, node := i.ID, i.Node // a loop that used i would move it to the heap
+	for v := range Volumes.By(r, ByInstance, id) {
 		if !v.CephFiles() {
 			continue
 		}
-		for other := range usersOf(r, v, i.ID) {
-			if MayRun(other) && other.Node != i.Node {
+		for other := range usersOf(r, v, id) {
+			if MayRun(other) && other.Node != node {
 				return fmt.Sprintf("instance %s uses its volume %s on another node", other.Name, VolumeName(v))
 			}
 		}
