@@ -51,9 +51,7 @@ func TestSetupKeepsTheSectionWeb(t *testing.T) {
 	const web = "web:\n  url: https://a\n\n# mine\n  oidc: {issuer: 'https://b'}"
 	file := filepath.Join(t.TempDir(), "cluster.yaml")
 	for _, text := range []string{"name: a\n" + web, "name: a\n" + web + "\nstorage:\n  ceph: {}\n"} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		if got := keptSection(file, webLines); got != web+"\n" {
 			t.Errorf("of %q it keeps %q", text, got)
 		}

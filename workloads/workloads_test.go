@@ -24,9 +24,7 @@ import (
 // can ask for and with nothing.
 func TestDevelopmentVMs(t *testing.T) {
 	files, err := fs.Sub(workloads.Files, "ccloudvm")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	finder := workload.Finder{Embedded: files}
 	if len(finder.Names()) < 2 {
 		t.Fatalf("only %v is embedded", finder.Names())
@@ -39,9 +37,7 @@ func TestDevelopmentVMs(t *testing.T) {
 		for variant, ws := range map[string]workload.Workspace{"full": full, "bare": {User: "me", Hostname: "vm"}} {
 			t.Run(path.Join(name, variant), func(t *testing.T) {
 				w, err := workload.Load(t.Context(), finder, name, ws)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				if len(w.Warnings) > 0 {
 					t.Errorf("warnings: %v", w.Warnings)
 				}
@@ -50,9 +46,7 @@ func TestDevelopmentVMs(t *testing.T) {
 				}
 				ws.Packages = w.Spec.Packages
 				config, err := w.CloudConfig(ws, workload.Source{}, workload.Source{})
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				check(t, name, variant, config)
 			})
 		}
@@ -82,9 +76,7 @@ func check(t *testing.T, name, variant string, config []byte) {
 // Every package that a cluster needs is in the development VM, too.
 func TestDevelopmentVMHasWhatTheClusterNeeds(t *testing.T) {
 	recipe, err := os.ReadFile("ccloudvm/ciao.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// Others are for ordinary users who build images, or every Debian has them, as it has
 	// WireGuard. The VM's user is in the group docker, and Debian 12's Docker needs no buildx.
 	elsewhere := []string{"acl", "docker-buildx", "debian-archive-keyring", "e2fsprogs", "systemd", "uidmap", "wireguard-go", "xz-utils"}
@@ -101,13 +93,9 @@ func TestDevelopmentVMHasWhatTheClusterNeeds(t *testing.T) {
 // can name.
 func TestDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/use/vm-workloads.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	files, err := fs.Sub(workloads.Files, "ccloudvm")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	words := workload.Finder{Embedded: files}.Names()
 	words = append(words, yamlfile.Keys(ccloudvm.Spec{})...)
 	for _, key := range yamlfile.Keys(ccloudvm.VM{}) {

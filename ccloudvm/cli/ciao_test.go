@@ -71,9 +71,7 @@ func TestDevelopmentVMCiao(t *testing.T) {
 	// `go build` touches a program that it leaves unchanged. A new copy would restart the daemons.
 	const copyOfCiao = "sudo ciao --version && sudo stat -c %i.%Y /var/tmp/ciao-programs-0/ciao"
 	before := p.must("run", "ciao", "--", "sh", "-c", copyOfCiao)
-	if err := os.Chtimes(filepath.Join(checkout, "bin", "ciao"), time.Time{}, time.Now()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chtimes(filepath.Join(checkout, "bin", "ciao"), time.Time{}, time.Now()))
 	if after := p.must("run", "ciao", "--", "sh", "-c", copyOfCiao); after != before {
 		t.Errorf("an unchanged program was copied again: %q, was %q", after, before)
 	}

@@ -17,9 +17,7 @@ func TestDevelopmentVMEngines(t *testing.T) {
 	p := build(t)
 	t.Cleanup(func() { p.call("", "delete", "--all") })
 	podman, err := os.ReadFile("../../workloads/ccloudvm/podman.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	require.Command(t, "docker", "npm", "busybox", "curl")
 	p.withVirtiofsd()
 	p.dir = filepath.Join(p.dir, "app")

@@ -40,13 +40,9 @@ func TestImages(t *testing.T) {
 		t.Errorf("import: %s", out)
 	}
 	record := filepath.Join(dir, ".local/share/ccloudvm/instances/vm/instance.json")
-	if err := os.MkdirAll(filepath.Dir(record), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Dir(record), 0o700))
 	blob := filepath.Join(dir, ".cache/ccloudvm/images/blobs", strings.Replace(digest, ":", "-", 1))
-	if err := os.WriteFile(record, fmt.Appendf(nil, `{"version": 1, "complete": true, "image": {"disk": %q}}`, blob), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(record, fmt.Appendf(nil, `{"version": 1, "complete": true, "image": {"disk": %q}}`, blob), 0o600))
 	must("prune")
 	if out := must("image", "list", "-f", "{{.name}} {{.used_by}}"); out != "mine.qcow2 [vm]\n" {
 		t.Errorf("an image that is needed: %q", out)

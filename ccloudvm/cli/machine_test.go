@@ -33,9 +33,7 @@ func build(t testing.TB) *binary {
 	// With the image in the cache, nothing below needs the network: the proxy that the guest is
 	// told of does not exist.
 	store, err := image.Open("")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := store.Ensure(t.Context(), image.Request{Name: "debian-12"}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -94,26 +92,18 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 	p := build(t)
 	src, odd := filepath.Join(p.dir, "entwürfe"), filepath.Join(p.dir, "My Projects (old)")
 	require.NoError(t, os.MkdirAll(filepath.Join(odd, "seen"), 0o777))
-	if err := os.MkdirAll(filepath.Join(src, "sub"), 0o777); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(src, "file"), []byte("from the host\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Join(src, "sub"), 0o777))
+	require.NoError(t, os.WriteFile(filepath.Join(src, "file"), []byte("from the host\n"), 0o644))
 	t.Cleanup(func() { p.call("", "delete", "--all") })
 
 	// A set-up that ends as it likes is complete all the same.
 	ending := filepath.Join(p.dir, "debian-12.yaml")
-	if err := os.WriteFile(ending, []byte("#cloud-config\nfinal_message: done\nbootcmd: [touch /run/bootcmd]\nruncmd:\n- exit 0\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(ending, []byte("#cloud-config\nfinal_message: done\nbootcmd: [touch /run/bootcmd]\nruncmd:\n- exit 0\n"), 0o644))
 	if name := p.must("create", ending, "--mount", "src,none,"+src, "--port", "8080-80", "--network", "lab", "--mount", odd); name != "debian-12\n" {
 		t.Errorf("create says %q on standard output, want the name", name)
 	}
 	var made ccloudvm.Instance
-	if err := json.Unmarshal([]byte(p.must("status", "-o", "json")), &made); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(p.must("status", "-o", "json")), &made))
 	if made.State != ccloudvm.StateRunning || !made.Address.IsLoopback() || made.Address.String() == "127.0.0.1" || len(made.Phases) < 5 {
 		t.Errorf("status: %+v", made)
 	}
@@ -136,9 +126,7 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 		t.Errorf("run in a stopped instance ended with %d, want %d", code, exitState)
 	}
 	added := t.TempDir()
-	if err := os.WriteFile(filepath.Join(added, "file"), []byte("added\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(added, "file"), []byte("added\n"), 0o644))
 	p.env = []string{"HTTP_PROXY=", "http_proxy=", "HTTPS_PROXY=", "https_proxy="}
 	p.must("start", "--mem", "768M", "--mount", "added,none,"+added+"/", "--network", "lab", "--network", "storage")
 	p.followedTheHost()

@@ -115,9 +115,7 @@ func TestKeepTheWreck(t *testing.T) {
 	if i, err := m.Get(t.Context(), "nothing"); err != nil || i.State != ccloudvm.StateFailed || i.Reason != "enough" {
 		t.Errorf("the kept instance is %s (%s), %v", i.State, i.Reason, err)
 	}
-	if err := m.Delete(t.Context(), "nothing"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Delete(t.Context(), "nothing"))
 	nothingLeft(t, m, "nothing", qemuPID, supervisorPID)
 }
 
@@ -140,18 +138,14 @@ func TestKilled(t *testing.T) {
 	t.Run("command", func(t *testing.T) {
 		m := testManager(t)
 		create := self(createVariable, m.Layout.State+" nothing")
-		if err := create.Start(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, create.Start())
 		qemuPID, supervisorPID := running(t, m, "nothing")
 		create.Process.Kill()
 		create.Wait()
 		if i, err := m.Get(t.Context(), "nothing"); err != nil || i.State != ccloudvm.StateFailed || !strings.Contains(i.Reason, "interrupted") {
 			t.Errorf("the orphan is %s (%s), %v", i.State, i.Reason, err)
 		}
-		if err := m.Delete(t.Context(), "nothing"); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.Delete(t.Context(), "nothing"))
 		nothingLeft(t, m, "nothing", qemuPID, supervisorPID)
 	})
 }

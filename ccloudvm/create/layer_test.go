@@ -276,9 +276,7 @@ func inside(t *testing.T, m *instance.Manager, name, script string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	client, err := m.Enter(ctx, name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	var out bytes.Buffer
 	if err := client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &out, Stderr: &out}); err != nil {

@@ -88,9 +88,7 @@ func testManager(t *testing.T) *instance.Manager {
 func nothingLeft(t *testing.T, m *instance.Manager, name string, pids ...int) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(m.Layout.Dir(name)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, e := range entries {
 		t.Errorf("%s is left", e.Name())
 	}
@@ -116,13 +114,9 @@ func running(t *testing.T, m *instance.Manager, name string) (qemuPID, superviso
 		return ok && err == nil && !run.Started.IsZero()
 	})
 	b, err := os.ReadFile(fileOf(m, name, "supervisor.lock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	supervisorPID, err = strconv.Atoi(regexp.MustCompile(`[0-9]+`).FindString(string(b)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return qemuPID, supervisorPID
 }
 

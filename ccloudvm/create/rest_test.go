@@ -244,9 +244,7 @@ func TestSetUpThatIsCutOff(t *testing.T) {
 	}
 
 	write("ls /etc") // its author mends the workload
-	if err := resume(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, resume())
 	if log, err := os.ReadFile(filepath.Join(g.Root, "etc/log")); err != nil || string(log) != "one\ntwo\nthree\n" {
 		t.Errorf("the commands left %q, %v", log, err)
 	}

@@ -20,9 +20,7 @@ func TestResumeBeforeTheCommands(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "vm.yaml")
 	write := func(text string) {
 		t.Helper()
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	// fail has a creation end for a reason of its own as soon as its guest has so much memory.
 	fail := func(mib int, create func(context.Context) error) {

@@ -20,18 +20,12 @@ import (
 func TestCloudConfigOfEveryInstance(t *testing.T) {
 	t.Setenv("CIAO_TEMPLATES", t.TempDir())
 	file := filepath.Join(t.TempDir(), "w.yaml")
-	if err := os.WriteFile(file, []byte("base_image: debian-12\nvm: {mem_mib: 512}\n---\nruncmd: [ls]\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte("base_image: debian-12\nvm: {mem_mib: 512}\n---\nruncmd: [ls]\n"), 0o600))
 	w, err := workload.Load(t.Context(), workload.Finder{}, file, workload.Workspace{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ws := workload.Workspace{Hostname: "vm", User: "me", UID: 1000, PublicKey: `ssh-ed25519 AAAA {{.Mine}} "me": 日本 #1`, HTTPServerPort: 1234}
 	text, err := render(w, ws, guest.Key{PrivatePEM: "a\nb\n", PublicLine: "c"}, "secret", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var got struct {
 		Hostname string
 		Users    []struct {
@@ -42,9 +36,7 @@ func TestCloudConfigOfEveryInstance(t *testing.T) {
 		Files  []struct{ Path, Content string } `json:"write_files"`
 		Runcmd []string
 	}
-	if err := json.Unmarshal([]byte(strings.TrimPrefix(string(text), "#cloud-config\n")), &got); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(strings.TrimPrefix(string(text), "#cloud-config\n")), &got))
 	if got.Hostname != "vm" || len(got.Users) != 1 || got.Users[0].Name != "me" || !cmp.Equal(got.Users[0].Keys, []string{ws.PublicKey}) {
 		t.Errorf("the instance is called %q and has the users %+v", got.Hostname, got.Users)
 	}

@@ -21,21 +21,15 @@ import (
 func access(t *testing.T, address string) guest.Access {
 	t.Helper()
 	user, err := guest.GenerateKey("user")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	host, err := guest.GenerateKey("host")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return guest.Access{Name: "dev", Address: netip.MustParseAddrPort(address), User: "me", Key: user.Signer, HostKey: host.Signer.PublicKey()}
 }
 
 func TestSilentServerHasALimit(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
@@ -103,9 +97,7 @@ func TestWaitGivesUpWithTheCause(t *testing.T) {
 func TestEnsureKeyKeepsTheFirst(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys", "id")
 	a, err := guest.EnsureKey(path, "me")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b, err := guest.EnsureKey(path, "me")
 	if err != nil || a.PublicLine != b.PublicLine {
 		t.Errorf("second EnsureKey = %q, %v; want %q", b.PublicLine, err, a.PublicLine)
@@ -120,9 +112,7 @@ func TestWriteFilesAreReadByOpenSSH(t *testing.T) {
 		t.Skip("ssh is not installed")
 	}
 	f, err := access(t, "127.3.232.1:10022").WriteFiles(t.TempDir(), "/home/a b/id")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out, err := exec.Command("ssh", "-F", f.Config, "-G", "dev").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -91,9 +91,7 @@ func open(t *testing.T) *image.Store {
 	t.Helper()
 	require.QEMU(t)
 	s, err := image.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -102,9 +100,7 @@ func content() []byte { return bytes.Repeat([]byte("0123456789abcdef"), 64<<10) 
 func TestFetchOnceForMany(t *testing.T) {
 	web, store := newSite(t, content()), open(t)
 	second, err := image.Open(store.Dir) // as another process would
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var wait sync.WaitGroup
 	for i := range 30 {
 		wait.Go(func() {
@@ -126,9 +122,7 @@ func TestFetchGoesOnWhereItBrokeOff(t *testing.T) {
 	web.breakAt.Store(600 << 10)
 	var last image.Progress
 	img, err := store.Fetch(t.Context(), web.source(), func(p image.Progress) { last = p })
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if got, err := os.ReadFile(img.Disk); err != nil || !bytes.Equal(got, web.content) {
 		t.Errorf("the content is another one (%d bytes, %v)", len(got), err)
 	}
@@ -157,9 +151,7 @@ func TestFetchVerifiesByListsOfEveryForm(t *testing.T) {
 func TestFetchOfflineUsesWhatWasVerified(t *testing.T) {
 	web, store := newSite(t, content()), open(t)
 	first, err := store.Fetch(t.Context(), web.source(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	web.Close()
 	age(t, store)
 	second, err := store.Fetch(t.Context(), web.source(), nil)
@@ -263,9 +255,7 @@ func TestFetchIsCancelledWithItsLastCaller(t *testing.T) {
 func TestForeignBackingFilesAreRefused(t *testing.T) {
 	store, dir := open(t), t.TempDir()
 	secret, evil := filepath.Join(dir, "secret"), filepath.Join(dir, "evil.qcow2")
-	if err := os.WriteFile(secret, bytes.Repeat([]byte("s"), 4096), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(secret, bytes.Repeat([]byte("s"), 4096), 0o600))
 	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", secret, evil).CombinedOutput(); err != nil {
 		t.Fatalf("%v %s", err, out)
 	}
@@ -278,12 +268,8 @@ func TestOverlay(t *testing.T) {
 	store, path := open(t), filepath.Join(t.TempDir(), "disk.qcow2")
 	web := newSite(t, content())
 	img, err := store.Fetch(t.Context(), web.source(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := image.Overlay(t.Context(), img, path, 2<<30); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, image.Overlay(t.Context(), img, path, 2<<30))
 	info, err := image.Inspect(t.Context(), path)
 	if !errors.Is(err, image.ErrUnsafe) || info.VirtualBytes != 2<<30 || info.Backing != img.Disk || info.ActualBytes > 1<<20 {
 		t.Errorf("Inspect = %+v, %v; want a small overlay of 2 GiB", info, err)

@@ -105,9 +105,7 @@ func TestRecipe(t *testing.T) {
 		}
 	}
 	args, err := buildArgs(a.normal(), "unshare", "/it's here")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, arg := range args {
 		if strings.HasPrefix(arg, "--customize-hook=download") && !strings.Contains(arg, `'/it'\''s here/`) {
 			t.Errorf("unquoted path in %s", arg)

@@ -19,29 +19,19 @@ func stoppedInstance(t *testing.T) *Manager {
 	t.Helper()
 	require.QEMU(t)
 	m := newManager(t.TempDir())
-	if err := os.CopyFS(m.Layout.State, os.DirFS("testdata/first")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(m.Layout.State, os.DirFS("testdata/first")))
 	base, err := m.Images.Ensure(t.Context(), image.Request{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	r, err := m.load("web")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	r.Image, r.Shares, r.Spec.VM.Mounts, r.Spec.BIOS = base, nil, nil, ""
 	r.Spec.VM.Ports = append(r.Spec.VM.Ports, ccloudvm.Port{Host: 18081, Guest: 81, HostIP: "127.0.0.1"})
-	if err := m.save(r); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.save(r))
 	os.Remove(m.Layout.file("web", diskFile))
 	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", base.Disk, m.Layout.file("web", diskFile), "64M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if err := writeFile(m.Layout.file("web", userDataFile), []byte("#cloud-config\n{\n  \"hostname\": \"web\",\n  \"users\": []\n}\n")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, writeFile(m.Layout.file("web", userDataFile), []byte("#cloud-config\n{\n  \"hostname\": \"web\",\n  \"users\": []\n}\n")))
 	return m
 }
 
@@ -54,9 +44,7 @@ func TestClone(t *testing.T) {
 	seen := map[string]string{}
 	for _, name := range []string{"", "other"} {
 		made, err := m.Clone(t.Context(), "web", name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if want := map[string]string{"": "web-2", "other": "other"}[name]; made.Name != want || made.State != ccloudvm.StateStopped || made.MemMiB != 256 {
 			t.Errorf("%+v; want %s, stopped", made, want)
 		}
@@ -66,9 +54,7 @@ func TestClone(t *testing.T) {
 	}
 	for _, name := range []string{"web", "web-2", "other"} {
 		r, err := m.load(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for what, value := range map[string]string{
 			"UUID": r.UUID, "address": r.Address.String(), "host key": r.HostKey, "machine-id": r.MachineID,
 		} {
@@ -98,9 +84,7 @@ func TestRename(t *testing.T) {
 			t.Errorf("to %q, which is no name: %v", name, err)
 		}
 	}
-	if err := m.Rename(t.Context(), "web", "shop"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Rename(t.Context(), "web", "shop"))
 	if i, err := m.Get(t.Context(), "shop"); err != nil || i.Name != "shop" || i.State != ccloudvm.StateStopped {
 		t.Errorf("%+v, %v", i, err)
 	}
@@ -119,15 +103,11 @@ func TestEdit(t *testing.T) {
 	m := stoppedInstance(t)
 	disk := func() string {
 		out, err := qemuImg(t.Context(), "info", "--output=json", m.Layout.file("web", diskFile))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return string(out)
 	}
 	before, err := m.load("web")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	size := before.Spec.VM.DiskGiB + 1
 	later, err := m.Edit(t.Context(), "web", Overrides{CPUs: 3, DiskGiB: size}, Removal{Ports: []ccloudvm.Port{{Host: 18081}}})
 	if err != nil || len(later) > 0 {

@@ -125,13 +125,9 @@ func TestChooseAddress(t *testing.T) {
 	}
 	const uid = 54321
 	first, err := chooseAddress(uid, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l, err := newListener(t, first)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	port := ccloudvm.Port{Host: int(l.Port()), Guest: 22}
 	second, err := chooseAddress(uid, nil, []ccloudvm.Port{port})
 	if err != nil || second != first.Next() {
@@ -179,9 +175,7 @@ func TestWhere(t *testing.T) {
 func TestLock(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
 	first, err := acquire(path, "ccloudvm create (process 1)")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := acquire(path, ""); !errors.Is(err, errLocked) || !strings.Contains(err.Error(), "ccloudvm create (process 1)") {
 		t.Errorf("a second holder got %v", err)
 	}
@@ -193,9 +187,7 @@ func TestLock(t *testing.T) {
 		t.Error("the removed lock looks held")
 	}
 	second, err := await(t.Context(), path, "", time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer second.release()
 	if !held(path) {
 		t.Error("the lock made anew does not look held")
@@ -207,9 +199,7 @@ func TestTail(t *testing.T) {
 	tl := Tail{Path: path}
 	write := func(text string) {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer f.Close()
 		if _, err := f.WriteString(text); err != nil {
 			t.Fatal(err)
@@ -228,9 +218,7 @@ func TestTail(t *testing.T) {
 	got = append(got, read(), read())
 	write("c\n")
 	got = append(got, read())
-	if err := os.WriteFile(path, []byte("new\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte("new\n"), 0o600))
 	got = append(got, read())
 	if diff := cmp.Diff([]string{"", "a\n", "", "bc\n", "new\n"}, got); diff != "" {
 		t.Errorf("what was read (-want +got):\n%s", diff)

@@ -90,9 +90,7 @@ func TestLifecycle(t *testing.T) {
 	if _, err := m.Start(t.Context(), "vm", Overrides{DiskGiB: 5}, nil); !errors.Is(err, ccloudvm.ErrInvalid) {
 		t.Errorf("start with another disk size = %v", err)
 	}
-	if err := m.Delete(t.Context(), "vm"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Delete(t.Context(), "vm"))
 	if err := m.Delete(t.Context(), "vm"); !errors.Is(err, ccloudvm.ErrNotFound) {
 		t.Errorf("second delete = %v", err)
 	}
@@ -106,9 +104,7 @@ func TestResolve(t *testing.T) {
 		t.Errorf("none: %v", err)
 	}
 	for _, name := range []string{"ciao", "debian-12"} {
-		if err := os.MkdirAll(m.Layout.Dir(name), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(m.Layout.Dir(name), 0o700))
 		if name == "ciao" {
 			if got, err := resolve(""); got != "ciao" || err != nil {
 				t.Errorf("the only one: %q, %v", got, err)
@@ -141,15 +137,11 @@ func TestDiskOfTheHostFillsUp(t *testing.T) {
 		Spec: ccloudvm.Spec{VM: ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1}}}
 	sector, disk := filepath.Join(t.TempDir(), "sector"), m.Layout.file("vm", diskFile)
 	vmtest.BootSector(t, sector, "", vmtest.Fills)
-	if err := errors.Join(os.MkdirAll(m.Layout.Dir("vm"), 0o700), m.save(r)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.MkdirAll(m.Layout.Dir("vm"), 0o700), m.save(r)))
 	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", sector, disk, "32M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if err := writeFile(m.Layout.file("vm", seedFile), make([]byte, 2048)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, writeFile(m.Layout.file("vm", seedFile), make([]byte, 2048)))
 	if _, err := m.launch(t.Context(), "vm"); err != nil {
 		t.Fatal(err)
 	}
@@ -160,9 +152,7 @@ func TestDiskOfTheHostFillsUp(t *testing.T) {
 		}
 	}
 	eventually(t, "the guest waits for room", is(ccloudvm.StateUnresponsive, "free some space"))
-	if err := syscall.Mount("tmpfs", state, "tmpfs", syscall.MS_REMOUNT, "size=100m"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Mount("tmpfs", state, "tmpfs", syscall.MS_REMOUNT, "size=100m"))
 	if _, err := m.Start(t.Context(), "vm", Overrides{}, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -74,9 +74,7 @@ func testManager(t *testing.T) *Manager {
 func nothingLeft(t *testing.T, m *Manager, name string, pids ...int) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Join(m.Layout.State, instancesDir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, e := range entries {
 		t.Errorf("%s is left", e.Name())
 	}
@@ -102,13 +100,9 @@ func running(t *testing.T, m *Manager, name string) (qemuPID, supervisorPID int)
 		return ok && err == nil && !run.Started.IsZero()
 	})
 	b, err := os.ReadFile(m.Layout.file(name, supervisorLockFile))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	supervisorPID, err = strconv.Atoi(regexp.MustCompile(`[0-9]+`).FindString(string(b)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return qemuPID, supervisorPID
 }
 

@@ -57,16 +57,12 @@ func tinyDiskFor(t *testing.T, m *Manager, architecture, name string, networks .
 	require.Guest(t)
 	require.Emulator(t, architecture)
 	store, err := image.Open("")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	r := &Record{Name: name, Workload: "tiny", UUID: uuid.NewString(), User: "root", Accelerator: "tcg", Complete: true, Created: time.Now(),
 		Spec: ccloudvm.Spec{VM: ccloudvm.VM{Arch: architecture, MemMiB: max(128, int(arch.Of(architecture).MinMemoryMiB)), CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}}}
 	must := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	r.Image, err = store.TinyFor(t.Context(), architecture, nil)
 	must(err)
@@ -103,13 +99,9 @@ func TestArm64BootsByUEFI(t *testing.T) {
 func paused(t *testing.T, m *Manager, name string) {
 	t.Helper()
 	monitor, err := qemu.Dial(t.Context(), m.socket(name, commandSocket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer monitor.Close()
-	if err := errors.Join(monitor.Pause(t.Context()), monitor.Continue(t.Context())); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(monitor.Pause(t.Context()), monitor.Continue(t.Context())))
 }
 
 // TestDevelopmentVMVerbs does to one guest what people do to theirs while it runs and when it is
@@ -121,9 +113,7 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	ctx := t.Context()
 	must := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	state := func(want ccloudvm.State) {
 		t.Helper()
@@ -222,9 +212,7 @@ func inside(t *testing.T, m *Manager, name, script string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	client, err := m.Enter(ctx, name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	var out bytes.Buffer
 	if err := client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &out, Stderr: &out}); err != nil {

@@ -31,9 +31,7 @@ func TestChooseAgreesWithATrialOfTheRealThing(t *testing.T) {
 	require.QEMU(t)
 	dir := t.TempDir()
 	a, err := Prober{CacheDir: dir}.Choose(t.Context(), "auto")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Log(a.Reason)
 	if a.Kind == "" || a.Reason == "" {
 		t.Fatalf("Choose = %+v, want a kind and a reason", a)
@@ -53,27 +51,19 @@ func TestTrialAsAnotherUser(t *testing.T) {
 	require.Root(t)
 	closed, directory := t.TempDir(), t.TempDir()
 	t.Setenv("TMPDIR", closed)
-	if err := errors.Join(os.Chmod(closed, 0o700), os.Chmod(directory, 0o755), os.Chmod(filepath.Dir(directory), 0o755)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.Chmod(closed, 0o700), os.Chmod(directory, 0o755), os.Chmod(filepath.Dir(directory), 0o755)))
 	device := filepath.Join(directory, "kvm")
-	if err := os.WriteFile(device, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(device, nil, 0o600))
 	nobody := Prober{Device: device, As: []string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"}}
 	if result, err := nobody.trial(t.Context(), Accelerator{Kind: TCG}, emulationLimit); err != nil || result.Failure != "" {
 		t.Errorf("emulated, as nobody: %q, %v", result.Failure, err)
 	}
 	nobody.Binary = filepath.Join(directory, "qemu")
-	if err := os.WriteFile(nobody.Binary, []byte("#!/bin/sh\n: <>"+device+" || exit 1\nexit 85\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(nobody.Binary, []byte("#!/bin/sh\n: <>"+device+" || exit 1\nexit 85\n"), 0o755))
 	if a, err := nobody.Choose(t.Context(), "auto"); err != nil || a.Kind != TCG {
 		t.Errorf("a device that nobody may open: %+v, %v", a, err)
 	}
-	if err := os.Chmod(device, 0o666); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(device, 0o666))
 	if a, err := nobody.Choose(t.Context(), "auto"); err != nil || a.Kind != KVM {
 		t.Errorf("a device that everybody may open: %+v, %v", a, err)
 	}
@@ -98,15 +88,11 @@ case "$*" in *"accel kvm"*) [ -e "$0.idle" ] || exec sleep 60 ;; esac; exit 85`)
 func TestChoose(t *testing.T) {
 	script := func(body string) string {
 		path := filepath.Join(t.TempDir(), "qemu")
-		if err := os.WriteFile(path, []byte("#!/bin/sh\n"+body+"\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\n"+body+"\n"), 0o755))
 		return path
 	}
 	device := filepath.Join(t.TempDir(), "kvm")
-	if err := os.WriteFile(device, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(device, nil, 0o600))
 	for _, c := range []struct {
 		name, want string
 		prober     Prober

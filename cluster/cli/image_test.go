@@ -24,15 +24,11 @@ func rootfs(t *testing.T) (name, digest string) {
 	t.Helper()
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
-	if err := w.WriteHeader(&tar.Header{Name: "motd", Mode: 0o644, Size: 5}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.WriteHeader(&tar.Header{Name: "motd", Mode: 0o644, Size: 5}))
 	io.WriteString(w, "hello")
 	w.Close()
 	name = filepath.Join(t.TempDir(), "root.tar")
-	if err := os.WriteFile(name, out.Bytes(), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, out.Bytes(), 0o600))
 	sum := sha256.Sum256(out.Bytes())
 	return name, "sha256:" + hex.EncodeToString(sum[:])
 }
@@ -75,9 +71,7 @@ func TestInterruptedUploadResumes(t *testing.T) {
 	a := start(t)
 	file, digest := rootfs(t)
 	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	blue := a.Client(a.Tenant(apiservertest.Blue))
 	if _, err := blue.CreateImage(t.Context(), api.CreateImage{Name: "root", Bytes: int64(len(data)), Digest: digest}); err != nil {
 		t.Fatal(err)

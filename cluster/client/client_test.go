@@ -28,9 +28,7 @@ func TestConfig(t *testing.T) {
 	a := apiservertest.New(t)
 	user := a.Tenant(apiservertest.Blue)
 	garbage := filepath.Join(t.TempDir(), "garbage")
-	if err := os.WriteFile(garbage, []byte("garbage"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(garbage, []byte("garbage"), 0o600))
 	for _, test := range []struct {
 		name   string
 		config client.Config
@@ -72,9 +70,7 @@ func TestControllersAreNamedByHostPortOrURL(t *testing.T) {
 	a := apiservertest.New(t)
 	for _, controller := range []string{a.Address, "https://" + a.Address, "https://" + a.Address + "/"} {
 		c, err := client.New(client.Config{Controller: controller, Certificate: a.Operator(), CA: a.CA()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer c.Close()
 		if found, err := c.Tenants(t.Context()); err != nil || len(found) != 2 {
 			t.Errorf("%s: %d tenants, %v", controller, len(found), err)

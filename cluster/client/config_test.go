@@ -23,19 +23,13 @@ func TestCertificatesInOtherEncodings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			again := func(path string) string {
 				text, err := os.ReadFile(path)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				saved := filepath.Join(t.TempDir(), "saved")
-				if err := os.WriteFile(saved, encode(string(text)), 0o600); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, os.WriteFile(saved, encode(string(text)), 0o600))
 				return saved
 			}
 			c, err := client.New(client.Config{Controller: a.Address, Certificate: again(a.Tenant(apiservertest.Blue)), CA: again(a.CA())})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer c.Close()
 			if _, err := c.Workloads(t.Context()); err != nil {
 				t.Error(err)

@@ -28,14 +28,10 @@ func TestBackupOfAnEtcdCluster(t *testing.T) {
 	e := onEtcd(etcdtest.New(t))
 	e.Log = io.Discard
 	db, err := e.openStore(t.Context(), e.logger())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer db.Close()
 	service, err := usecase.New(usecase.Config{Store: db})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := service.CreateTenant(t.Context(), usecase.TenantRequest{Name: "blue"}); err != nil {
 		t.Fatal(err)
 	}
@@ -52,9 +48,7 @@ func TestBackupOfAnEtcdCluster(t *testing.T) {
 		t.Fatalf("over a store with rows: %v, kept in %q", err, kept)
 	}
 	_, kept, err := e.RestoreStore(t.Context(), name, backupfile.Restoring{Replace: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// green, too
 	if replaced, err := backupfile.Check(t.Context(), state.Schema(), kept); err != nil || replaced.Rows <= saved.Rows {
 		t.Errorf("kept is %+v, %v", replaced, err)

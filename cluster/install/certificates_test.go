@@ -25,20 +25,14 @@ import (
 func TestCertificateRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		authority, err := certs.NewAuthority("test", 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		pki := config.PKI{Directory: t.TempDir()}
 		now := func() certs.Summary {
 			t.Helper()
 			subject := func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleScheduler, "127.0.0.1") }
-			if err := Issue(authority, pki, config.SchedulerCertificate, subject); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, Issue(authority, pki, config.SchedulerCertificate, subject))
 			pair, err := certs.Load(pki.CertificateFile(config.SchedulerCertificate), pki.KeyFile(config.SchedulerCertificate))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			return certs.Inspect(pair.Certificate)
 		}
 		first := now()
@@ -61,34 +55,24 @@ func TestCertificateRenewal(t *testing.T) {
 func TestIssueAgain(t *testing.T) {
 	pki := config.PKI{Directory: t.TempDir()}
 	authority, err := Authority(pki, "test")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if again, err := Authority(pki, "other"); err != nil || !again.Certificate.Equal(authority.Certificate) {
 		t.Errorf("the authority did not stay: %v", err)
 	}
 	id := ssntp.NewID()
 	issue := func() {
 		t.Helper()
-		if err := Issue(authority, pki, "scheduler", func() certs.Subject { return certs.Node(id, ssntp.RoleScheduler, "a.test") }); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, Issue(authority, pki, "scheduler", func() certs.Subject { return certs.Node(id, ssntp.RoleScheduler, "a.test") }))
 		pair, err := certs.Load(pki.CertificateFile("scheduler"), pki.KeyFile("scheduler"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if identity, err := ssntp.IdentityOf(pair.Certificate); err != nil || identity.ID != id {
 			t.Errorf("it is %v, %v", identity, err)
 		}
 	}
 	issue()
 	key, err := certs.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := certs.SaveKey(pki.KeyFile("scheduler"), key); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, certs.SaveKey(pki.KeyFile("scheduler"), key))
 	issue()
 	if authority, err = certs.NewAuthority("restored", 0); err != nil {
 		t.Fatal(err)
@@ -97,9 +81,7 @@ func TestIssueAgain(t *testing.T) {
 	if c, err := certs.LoadCertificate(pki.CertificateFile("scheduler")); err != nil || authority.Check(c) != nil {
 		t.Errorf("after another authority was restored the certificate is %v, %v", c, err)
 	}
-	if err := os.Remove(pki.CAKeyFile()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(pki.CAKeyFile()))
 	if _, err := Authority(pki, "test"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the authority of others was replaced: %v", err)
 	}

@@ -77,9 +77,7 @@ func computers(t testing.TB, count int) (all []computer) {
 // command runs ciao on the machine.
 func (c computer) command(ctx context.Context, args ...string) *exec.Cmd {
 	program, err := filepath.Abs(filepath.Join("../../bin", c.release, "ciao"))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	if args[0] == "edge" { // what follows an image belongs to the container
 		args = slices.Concat(args[:1], []string{"--root", c.Root}, args[1:])
 	} else {

@@ -50,9 +50,7 @@ func newMachine(t *testing.T, a *apiservertest.API) *machine {
 func (m *machine) newToken() {
 	m.t.Helper()
 	created, err := m.api.Client(m.api.Operator()).CreateToken(m.t.Context(), api.CreateToken{})
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	if m.Token, err = cluster.ParseJoinToken(created.Token); err != nil {
 		m.t.Fatal(err)
 	}
@@ -81,58 +79,40 @@ func (m *machine) files() map[string]fs.FileMode {
 func (m *machine) joins() *install.Membership {
 	m.t.Helper()
 	member, err := install.Enroll(m.t.Context(), m.Enrollment)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	if err := member.Save(m.clusterFile(), underlay); err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
+	require.NoError(m.t, member.Save(m.clusterFile(), underlay))
 	return member
 }
 
 func TestEnroll(t *testing.T) {
 	a := apiservertest.New(t)
-	if err := a.Authority.Revoke(a.Revoked()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Authority.Revoke(a.Revoked()))
 	m := newMachine(t, a)
 	member, err := install.Enroll(t.Context(), m.Enrollment)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if diff := cmp.Diff(map[string]fs.FileMode{"pki/launcher-key.pem": 0o600}, m.files()); diff != "" {
 		t.Errorf("files before anything is saved (-want +got): %s", diff)
 	}
 	if member.Again || member.ClockSkew.Abs() > install.ClockTolerance || member.Settings.Name != "test" {
 		t.Errorf("joined as %+v", member)
 	}
-	if err := member.Save(m.clusterFile(), underlay); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, member.Save(m.clusterFile(), underlay))
 	want := map[string]fs.FileMode{"pki/launcher-key.pem": 0o600, "pki/launcher.pem": 0o644, "pki/ca.pem": 0o644, "pki/revoked.pem": 0o644, "etc/cluster.yaml": 0o600}
 	if diff := cmp.Diff(want, m.files()); diff != "" {
 		t.Errorf("files (-want +got): %s", diff)
 	}
 	c, err := config.Load(m.clusterFile())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if c.Name != "test" || c.Network.Underlay != "eth7" || c.Launcher.Hostname != "node-7" || c.PKI.Directory != m.PKI.Directory || c.Scheduler.Addresses[0] != member.Settings.Scheduler.Addresses[0] || c.Controller.Address != a.Address {
 		t.Errorf("the cluster file says %+v", c)
 	}
 
 	// its owner writes something there, and repeats the command when the token is no more
 	text, err := os.ReadFile(m.clusterFile())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text = append(text, "log_level: debug # for a while\n"...)
-	if err := os.WriteFile(m.clusterFile(), text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Client(a.Operator()).DeleteToken(t.Context(), m.Token.String()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(m.clusterFile(), text, 0o600))
+	require.NoError(t, a.Client(a.Operator()).DeleteToken(t.Context(), m.Token.String()))
 	if again := m.joins(); !again.Again || again.Node != member.Node {
 		t.Errorf("repeated, it joined as %+v", again)
 	}
@@ -147,18 +127,14 @@ func TestEnrollAfterACrash(t *testing.T) {
 	first := m.joins()
 	whole := m.files()
 	for _, lost := range []string{m.PKI.CertificateFile(config.LauncherCertificate), m.clusterFile(), m.PKI.CAFile()} {
-		if err := os.Remove(lost); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(lost))
 		if again := m.joins(); again.Node != first.Node || !again.Again {
 			t.Errorf("without %s it joined as %+v", lost, again)
 		}
 		if diff := cmp.Diff(whole, m.files()); diff != "" {
 			t.Errorf("without %s (-want +got): %s", lost, diff)
 		}
-		if err := os.Remove(m.PKI.CertificateFile(config.LauncherCertificate)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(m.PKI.CertificateFile(config.LauncherCertificate)))
 	}
 }
 
@@ -180,9 +156,7 @@ func TestEnrollAfterExpiry(t *testing.T) {
 	m := newMachine(t, apiservertest.New(t))
 	first := m.joins()
 	expire(t, m.api.Authority, m.PKI, config.LauncherCertificate)
-	if err := m.api.Client(m.api.Operator()).DeleteToken(t.Context(), m.Token.String()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.api.Client(m.api.Operator()).DeleteToken(t.Context(), m.Token.String()))
 	if _, err := install.Enroll(t.Context(), m.Enrollment); !errors.Is(err, cluster.ErrPermission) {
 		t.Errorf("without a token: %v", err)
 	}
@@ -198,9 +172,7 @@ func TestEnrollAfterExpiry(t *testing.T) {
 func TestEnrollRefuses(t *testing.T) {
 	a := apiservertest.New(t)
 	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	go func() {
 		for {
 			conn, err := gone.Accept()
@@ -212,9 +184,7 @@ func TestEnrollRefuses(t *testing.T) {
 	}()
 	defer gone.Close()
 	other, err := certs.NewAuthority("other", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, test := range map[string]struct {
 		change func(*machine)
 		class  error
@@ -227,12 +197,8 @@ func TestEnrollRefuses(t *testing.T) {
 		"nobody who answers":    {func(m *machine) { m.Address = gone.Addr().String() }, cluster.ErrUnavailable, "that the controller is running"},
 		"another cluster's API": {func(m *machine) { m.Token.Authority = strings.Repeat("9f", 32) }, cluster.ErrPermission, "is not this token's cluster"},
 		"a member elsewhere": {func(m *machine) {
-			if err := os.MkdirAll(m.PKI.Directory, 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := certs.SaveCertificate(m.PKI.CAFile(), other.Certificate); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.MkdirAll(m.PKI.Directory, 0o755))
+			require.NoError(t, certs.SaveCertificate(m.PKI.CAFile(), other.Certificate))
 		}, cluster.ErrConflict, "belongs to another cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -249,13 +215,9 @@ func TestEnrollRefuses(t *testing.T) {
 // authority is sent nothing, even if it shows that authority, which is no secret.
 func TestSecretStaysFromStrangers(t *testing.T) {
 	own, err := certs.NewAuthority("test", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	other, err := certs.NewAuthority("test", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, test := range map[string]struct {
 		authority *certs.Authority
 		subject   certs.Subject
@@ -267,9 +229,7 @@ func TestSecretStaysFromStrangers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			pair, err := test.authority.Issue(test.subject)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			shown := pair.TLS()
 			shown.Certificate = append(shown.Certificate, own.Certificate.Raw)
 			var asked atomic.Int32

@@ -131,9 +131,7 @@ func (m *machine) marked(cluster string) map[int]usage {
 	mark := []byte(supervise.Mark + "=" + cluster + "\x00")
 	found := map[int]usage{}
 	all, err := filepath.Glob("/proc/[0-9]*")
-	if err != nil {
-		m.Fatal(err)
-	}
+	require.NoError(m, err)
 	for _, directory := range all {
 		pid, _ := strconv.Atoi(filepath.Base(directory))
 		environment, err := os.ReadFile(filepath.Join(directory, "environ"))
@@ -141,9 +139,7 @@ func (m *machine) marked(cluster string) map[int]usage {
 			continue
 		}
 		used, err := readUsage(directory)
-		if err != nil {
-			m.Fatal(err)
-		}
+		require.NoError(m, err)
 		found[pid] = used
 	}
 	if len(found) < 5 {

@@ -50,9 +50,7 @@ func TestCephOnTwoNodes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*commandLimit)
 	defer cancel()
 	away := c.Configuration + ".away"
-	if err := os.Rename(c.Configuration, away); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(c.Configuration, away))
 	m.must("setup", "--nodes", "2", "--storage", storagePart(t, c))
 	operator := m.user(singlevm.OperatorName)
 	m.reachingCeph(ctx, operator, 0)
@@ -67,16 +65,12 @@ func TestCephOnTwoNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	made, err := blue.CreateInstances(ctx, api.CreateInstances{Workload: "writer", Name: "writer", Volumes: []api.InstanceVolume{{Volume: "data"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	machinetest.Eventually(m, "it waits for a node that reaches Ceph", commandLimit, func() bool {
 		now, err := blue.Instance(ctx, made[0].ID)
 		return err == nil && now.State == cluster.Pending && strings.Contains(now.Reason, "without access to the storage of its volumes")
 	})
-	if err := os.Rename(away, c.Configuration); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(away, c.Configuration))
 	first := m.active(ctx, blue, made)[0]
 	m.reachingCeph(ctx, operator, 2)
 	if said := m.run(exec.Command(m.program("bat"), "--run", "^volume/InCeph$")); said.code != 0 || !strings.Contains(said.out, "1 passed") {
@@ -114,9 +108,7 @@ func TestCephOnTwoNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"data", "late"} {
-		if err := blue.Purging().DeleteVolume(ctx, name); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, blue.Purging().DeleteVolume(ctx, name))
 	}
 	machinetest.Eventually(m, "the volumes are gone", time.Minute, func() bool {
 		left, err := blue.Volumes(ctx)
@@ -176,9 +168,7 @@ func (m *machine) attachedLate(ctx context.Context, blue *client.Client, c cepht
 	if _, err = blue.DetachVolume(ctx, v.ID); err == nil {
 		_, err = blue.AwaitVolume(ctx, v.ID, cluster.VolumeAvailable)
 	}
-	if err != nil {
-		m.Fatal(err)
-	}
+	require.NoError(m, err)
 	written := filepath.Join(m.TempDir(), "late")
 	c.RBD(m, "export", "--no-progress", cephtest.Pool+"/"+v.ID, written)
 	if data, err := os.ReadFile(written); err != nil || !bytes.HasPrefix(data, []byte("late")) {

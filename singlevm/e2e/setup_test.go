@@ -142,9 +142,7 @@ func TestMachineOutsideAfterEngineRestart(t *testing.T) {
 	m.must("setup")
 	made := m.create(ctx, m.user("blue"), 1)
 	away, err := outside.New()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer away.Close()
 	reaches := func() bool {
 		return execute(ctx, made[0], "sh", "-c", "timeout 3 wget -q -O - "+away.Ways[0].URL()) == nil
@@ -163,9 +161,7 @@ func copyPrograms(t *testing.T, from string) string {
 	to := t.TempDir()
 	for _, name := range []string{"singlevm", "ciao"} {
 		source, err := os.Open(filepath.Join(from, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		target, err := os.OpenFile(filepath.Join(to, name), os.O_CREATE|os.O_WRONLY, 0o755)
 		if err == nil {
 			_, err = io.Copy(target, source)
@@ -173,9 +169,7 @@ func copyPrograms(t *testing.T, from string) string {
 		if err == nil {
 			err = target.Close()
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		source.Close()
 	}
 	return to
@@ -189,9 +183,7 @@ func (m *machine) build(name string) {
 	if out, err := exec.Command("cp", old, old+".new").CombinedOutput(); err != nil {
 		m.Fatalf("copy %s: %v: %s", old, err, out)
 	}
-	if err := os.Rename(old+".new", old); err != nil {
-		m.Fatal(err)
-	}
+	require.NoError(m, os.Rename(old+".new", old))
 }
 
 // carriers are the engine's ids and start times of instances' containers.

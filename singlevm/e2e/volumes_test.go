@@ -57,9 +57,7 @@ func (v *volumesUnderKills) disks(ctx context.Context) {
 		Kind: cluster.KindVM, Requirements: cluster.Requirements{VCPUs: cluster.VCPU, MemoryMiB: 128}, StopGrace: cluster.Duration(time.Second),
 		Volumes: []cluster.VolumeSpec{{Volume: "root"}, {Volume: "data"}},
 	}))
-	if err != nil {
-		v.Fatal(err)
-	}
+	require.NoError(v, err)
 	raw := v.upload("disk", "controller", bulk())
 	v.make(ctx, api.CreateVolume{Name: "root", Image: "disk"}, "controller")
 	v.make(ctx, api.CreateVolume{Name: "data", SizeMiB: 8}, "")
@@ -87,9 +85,7 @@ func (v *volumesUnderKills) guest(ctx context.Context) {
 	_, err := v.blue.CreateWorkload(ctx, api.NewWorkload("guest", cluster.Private, cluster.WorkloadSpec{
 		Kind: cluster.KindVM, Image: singlevm.TinyImage, Requirements: cluster.Requirements{VCPUs: cluster.VCPU, MemoryMiB: 128}, StopGrace: cluster.Duration(time.Second),
 	}))
-	if err != nil {
-		v.Fatal(err)
-	}
+	require.NoError(v, err)
 	v.make(ctx, api.CreateVolume{Name: "spare", SizeMiB: 8}, "")
 	v.newInstance(ctx, "guest", "")
 	for _, victim := range []string{"launcher", "controller", "qemu"} {
@@ -126,9 +122,7 @@ func (v *volumesUnderKills) files(ctx context.Context) {
 func (v *volumesUnderKills) nothingLeft(ctx context.Context) {
 	v.Helper()
 	all, err := v.blue.Volumes(ctx)
-	if err != nil {
-		v.Fatal(err)
-	}
+	require.NoError(v, err)
 	if used := v.used(ctx)[api.QuotaVolumes]; used != float64(len(all)) || len(all) != 8 {
 		v.Errorf("there are %d volumes, and the quota counts %g", len(all), used)
 	}
@@ -229,9 +223,7 @@ func archived(t testing.TB) []byte {
 	if err == nil {
 		_, err = w.Write(bulk())
 	}
-	if err := errors.Join(err, w.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, w.Close()))
 	return packed.Bytes()
 }
 
@@ -240,18 +232,14 @@ func archived(t testing.TB) []byte {
 func (v *volumesUnderKills) upload(name, victim string, content []byte) (file string) {
 	v.Helper()
 	file = filepath.Join(v.TempDir(), "image")
-	if err := os.WriteFile(file, content, 0o600); err != nil {
-		v.Fatal(err)
-	}
+	require.NoError(v, os.WriteFile(file, content, 0o600))
 	as := paths.Client(singlevm.OperatorName)
 	command := func() *exec.Cmd {
 		return exec.CommandContext(v.Context(), v.program("ciao"), "create", "image", name, "--file", file, "--tenant", "blue", "--controller", as.Controller, "--cert", as.Certificate, "--ca-cert", as.CA)
 	}
 	first := command()
 	v.strike(victim, func() {
-		if err := first.Start(); err != nil {
-			v.Fatal(err)
-		}
+		require.NoError(v, first.Start())
 	})
 	_ = first.Wait() // killed early enough, it has not even begun
 	machinetest.Eventually(v, "the image is uploaded", commandLimit, func() bool {

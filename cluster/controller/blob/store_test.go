@@ -28,9 +28,7 @@ const upload = "33333333-3333-4333-8333-333333333333"
 func open(t *testing.T) *Store {
 	t.Helper()
 	s, err := Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return s
 }
 
@@ -71,14 +69,10 @@ func archive(t *testing.T, files ...string) []byte {
 	w := tar.NewWriter(&out)
 	for _, name := range files {
 		content := strings.Repeat(name, 300)
-		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(content))}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(content))}))
 		io.WriteString(w, content)
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.Close())
 	return out.Bytes()
 }
 
@@ -128,17 +122,13 @@ func TestCompleteDetectsFormat(t *testing.T) {
 			s := open(t)
 			appendAll(t, s, test.data)
 			got, err := complete(t.Context(), s, digestOf(test.data), test.format)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			want := cluster.ImageContent{ID: upload, Digest: digestOf(test.data), Format: test.want, Bytes: int64(len(test.data)), DiskBytes: test.disk}
 			if want.Architecture = got.Architecture; got.Content() != want {
 				t.Errorf("found %+v, want %+v", got, want)
 			}
 			content, err := s.Open(got.Digest)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer content.Close()
 			if read, err := io.ReadAll(content); err != nil || !bytes.Equal(read, test.data) {
 				t.Errorf("the blob has %d bytes (%v), want what was uploaded", len(read), err)
@@ -304,9 +294,7 @@ func TestSweepKeepsWhatIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := s.Sweep(t.Context(), keeping(digestOf(kept), other))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if content, err := s.Open(digestOf(kept)); err != nil {
 		t.Error("what is needed was swept away:", err)
 	} else {

@@ -40,9 +40,7 @@ func TestWantedStateOfAFullSubnetIsOneFrame(t *testing.T) {
 	}
 	wanted := n.build(1, "tenant.ciao", nil)
 	body, err := payload.Encode(payload.Configure{CNCI: &wanted.body})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if len(wanted.body.Endpoints) != ipam.MaxHosts || len(body) > frame {
 		t.Errorf("%d hosts make %d bytes, want %d in at most %d", len(wanted.body.Endpoints), len(body), ipam.MaxHosts, frame)
 	}

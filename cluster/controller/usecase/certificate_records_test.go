@@ -33,19 +33,13 @@ func twoControllers(t *testing.T) (one, other *Controller) {
 	t.Helper()
 	db := looptest.Open(t)
 	authority, err := certs.NewAuthority("test", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	start := func() *Controller {
 		file := filepath.Join(t.TempDir(), "revoked.pem")
 		list, err := certs.WatchRevocations(file, authority.Certificate, slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		c, err := New(Config{Store: db, Authority: authority, Revocations: list, RevokedFile: file})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return c
 	}
 	return start(), start()
@@ -54,13 +48,9 @@ func twoControllers(t *testing.T) (one, other *Controller) {
 func issueOperator(t *testing.T, c *Controller, name string, validFor time.Duration) (*x509.Certificate, error) {
 	t.Helper()
 	key, err := certs.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	csr, err := certs.NewRequest(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c.IssueUser(t.Context(), UserRequest{Name: name, Operator: true, CSR: csr, ValidFor: validFor})
 }
 
@@ -68,9 +58,7 @@ func issueOperator(t *testing.T, c *Controller, name string, validFor time.Durat
 func TestRevocationByNameReachesOtherControllers(t *testing.T) {
 	one, other := twoControllers(t)
 	ann, err := issueOperator(t, other, "ann", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := one.RevokeUsers(t.Context(), RevokeRequest{Refs: []string{"ann"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -85,13 +73,9 @@ func TestRevocationByNameReachesOtherControllers(t *testing.T) {
 func TestFirstUseCompletesARecoveredRecord(t *testing.T) {
 	c, _ := twoControllers(t)
 	pair, err := c.authority.Issue(certs.User("ann", "renamed"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	recovered := cluster.UserCertificate{Serial: pair.Certificate.SerialNumber.Text(16), Name: "ann"}
-	if err := c.update(t.Context(), func(tx store.Tx) error { return state.Certificates.Put(tx, recovered) }); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.update(t.Context(), func(tx store.Tx) error { return state.Certificates.Put(tx, recovered) }))
 	c.NoteCertificate(t.Context(), pair.Certificate)
 	got, err := c.Certificate(t.Context(), "ann")
 	if err != nil || !got.Expires.Equal(pair.Certificate.NotAfter) || !slices.Equal(got.Tenants, []string{"renamed"}) {
@@ -121,9 +105,7 @@ func TestCertificateRecordsAreBounded(t *testing.T) {
 				}
 				return err
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 		}
 		issue("one too many", 0, cluster.ErrOverQuota)
 		time.Sleep(2 * time.Hour)

@@ -38,9 +38,7 @@ var PlanRecipe func(ctx context.Context, c *Controller, tenant string, recipe Wo
 func TestInstanceInABatchProtectsItsWorkload(t *testing.T) {
 	inOffice(t, func(w *world) {
 		recipe, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "own", Spec: containerSpec()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		w.createOf("own", "mine", 1)
 		recipe.Spec.Description = "edited"
 		if err := PlanRecipe(w.ctx, w.c, w.tenant.ID, WorkloadRequest{Name: "own", Spec: recipe.Spec}); !errors.Is(err, cluster.ErrConflict) {

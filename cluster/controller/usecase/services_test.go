@@ -28,9 +28,7 @@ func (w *world) rollOut(spec cluster.WorkloadSpec, each func()) {
 			return err
 		})
 	}
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	require.NoError(w.t, err)
 	var seen store.Revision
 	w.until("the update is complete", func() bool {
 		if now := w.db.Latest().Revision(); now != seen {
@@ -63,9 +61,7 @@ func TestPutRightAfterDelete(t *testing.T) {
 		w.restart()
 		w.rollOut(containerSpec(), func() {})
 		old, _ := state.Services.Find(w.db.Latest(), w.tenant.ID, "shop")
-		if err := w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error { return service.Delete(tx, new(old)) }); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error { return service.Delete(tx, new(old)) }))
 		begun := time.Now()
 		err := w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error { return service.RollBack(tx, w.c.site, new(old), false) })
 		if waited := time.Since(begun); err == nil || waited > 0 {

@@ -30,13 +30,9 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	directory, err := os.MkdirTemp("", "sv") // short, for the socket's path
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	w := &world{t: t, config: Config{Cluster: fmt.Sprintf("test-%d-%d", os.Getpid(), time.Now().UnixNano()), Directory: directory, Program: runningProgram}}
-	if err := os.Mkdir(filepath.Join(directory, "log"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(directory, "log"), 0o755))
 	t.Cleanup(func() {
 		if err := endMarked(context.Background(), w.config.Cluster, time.Second); err != nil {
 			t.Error(err)
@@ -67,17 +63,13 @@ func (w *world) serve() {
 
 func (w *world) apply(daemons ...Daemon) {
 	w.t.Helper()
-	if err := w.caller.Apply(w.t.Context(), daemons); err != nil {
-		w.t.Fatal(err)
-	}
+	require.NoError(w.t, w.caller.Apply(w.t.Context(), daemons))
 }
 
 func (w *world) status(name string) Status {
 	w.t.Helper()
 	all, err := w.caller.Status(w.t.Context())
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	require.NoError(w.t, err)
 	for _, s := range all {
 		if s.Name == name {
 			return s
@@ -114,9 +106,7 @@ func TestKilledDaemonIsStartedAgain(t *testing.T) {
 	if !first.Running {
 		t.Fatalf("status = %+v", first)
 	}
-	if err := syscall.Kill(first.PID, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Kill(first.PID, syscall.SIGKILL))
 	w.eventually("it runs again", func() error {
 		if now := w.status("a"); !now.Running || now.PID == first.PID || now.Restarts != 1 {
 			return fmt.Errorf("status = %+v", now)
@@ -149,9 +139,7 @@ func TestStoppedDaemonStaysStopped(t *testing.T) {
 	other := w.status("b").PID
 	set := func(running bool) {
 		t.Helper()
-		if err := w.caller.SetRunning(t.Context(), "a", running); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.caller.SetRunning(t.Context(), "a", running))
 		if a, b := w.status("a"), w.status("b"); a.Running != running || (a.Problem == "") != running || b.PID != other {
 			t.Fatalf("want a running: %t, and b undisturbed: %+v, %+v", running, a, b)
 		}
@@ -186,9 +174,7 @@ func TestNextSupervisorTakesOver(t *testing.T) {
 		}
 		return nil
 	})
-	if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Kill(before, syscall.SIGKILL))
 	w.eventually("it is kept running as before", func() error {
 		if now := w.status("a"); !now.Running || now.PID == before {
 			return fmt.Errorf("status = %+v", now)
@@ -242,9 +228,7 @@ func TestRemoveEndsForgottenProcesses(t *testing.T) {
 	if err := os.RemoveAll(w.config.Directory); err != nil { // every memory of them
 		t.Fatal(err)
 	}
-	if err := w.caller.Remove(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.caller.Remove(t.Context()))
 	if left := marked(w.config.Cluster); len(left) != 0 {
 		t.Errorf("still there: %v", left)
 	}
@@ -260,9 +244,7 @@ func TestOtherClustersAreLeftAlone(t *testing.T) {
 	daemon := exec.Command("/bin/sh", "-c", "unshare --pid --fork sleep 1000 & wait")
 	daemon.Env = append(os.Environ(), Mark+"="+cluster)
 	for _, command := range []*exec.Cmd{machine, daemon} {
-		if err := command.Start(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, command.Start())
 		defer func() { _ = command.Wait() }() // it is killed
 	}
 	defer func() {
@@ -295,9 +277,7 @@ func TestBrokenDaemonIsRetriedAndExplained(t *testing.T) {
 		}
 		return nil
 	})
-	if err := os.WriteFile(flag, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(flag, nil, 0o600))
 	w.eventually("it runs", func() error {
 		if now := w.status("a"); !now.Running || now.Problem != "" {
 			return errors.New("not yet")
@@ -311,9 +291,7 @@ func TestUnitText(t *testing.T) {
 	text, err := s.text(Daemon{
 		Name: "launcher", Summary: "a node", Command: []string{"/opt/my ciao", "50%", `$HOME`}, After: []string{"scheduler"}, Children: true, Identity: "abc",
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, want := range []string{
 		`ExecStart=/usr/bin/nice -n 0 "/opt/my ciao" "50%%" "$$HOME"`, "After=ciao-lab-scheduler.service", "KillMode=process", "Restart=always", Mark + "=lab\n",
 		"ConditionPathExists=/opt/my ciao\n", `RequiresMountsFor="/my $cluster"`, "After=docker.service", "\nWants=docker.service\n", "WantedBy=multi-user.target",
@@ -358,13 +336,9 @@ func TestUnitsOfOtherClusters(t *testing.T) {
 	s := &systemd{config: Config{Cluster: "cloud", Prefix: "ciao-", Directory: "/var/lib/ciao"}}
 	for cluster, ours := range map[string]bool{"cloud": true, "cloud2": false, "singlevm": false} {
 		text, err := (&systemd{config: Config{Cluster: cluster, Directory: "/var/lib/ciao"}}).text(sleeper("launcher"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		file := filepath.Join(t.TempDir(), s.unit("launcher"))
-		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
 		if got := marksCluster(file, "cloud"); got != ours {
 			t.Errorf("a unit of the cluster %s is taken for ours: %t", cluster, got)
 		}
@@ -375,9 +349,7 @@ func TestUnitsOfOtherClusters(t *testing.T) {
 // enabled by the next attempt. A script that notes its arguments plays systemctl.
 func TestSystemdAfterAnInterruption(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "systemctl")
-	if err := os.WriteFile(script, []byte("#!/bin/sh\necho \"$*\" >>\"$CALLS\"\n[ \"$1\" != \"$CUT\" ]\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho \"$*\" >>\"$CALLS\"\n[ \"$1\" != \"$CUT\" ]\n"), 0o755))
 	t.Setenv("PATH", filepath.Dir(script))
 	s := &systemd{Config{Cluster: "cut", Directory: t.TempDir()}, t.TempDir()}
 	for _, step := range []struct{ cut, want string }{

@@ -300,9 +300,7 @@ func run[T any](tab *Tab, action chromedp.Action[T]) T {
 	ctx, cancel := context.WithTimeout(tab.ctx, patience)
 	defer cancel()
 	result, err := chromedp.Run(ctx, action)
-	if err != nil {
-		tab.t.Fatal(err)
-	}
+	require.NoError(tab.t, err)
 	return result
 }
 

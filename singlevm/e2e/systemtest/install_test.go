@@ -88,9 +88,7 @@ func installed(t *testing.T) (directory string, environment []string) {
 func variable(t *testing.T, name string) string {
 	t.Helper()
 	value, err := exec.CommandContext(t.Context(), "go", "env", name).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return strings.TrimSpace(string(value))
 }
 
@@ -98,41 +96,25 @@ func variable(t *testing.T, name string) string {
 func serve(t *testing.T, directory string) {
 	t.Helper()
 	listed, err := exec.CommandContext(t.Context(), "git", "-C", "../../..", "ls-files", "-z").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(directory, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(directory, 0o755))
 	file, err := os.Create(filepath.Join(directory, release+".zip"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	archive := zip.NewWriter(file)
 	for name := range strings.SplitSeq(strings.TrimSuffix(string(listed), "\x00"), "\x00") {
 		content, err := os.ReadFile(filepath.Join("../../..", name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		entry, err := archive.Create(module + "@" + release + "/" + name)
 		if err == nil {
 			_, err = entry.Write(content)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if name == "go.mod" {
-			if err := os.WriteFile(filepath.Join(directory, release+".mod"), content, 0o644); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(filepath.Join(directory, release+".mod"), content, 0o644))
 		}
 	}
-	if err := archive.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, archive.Close())
 	for name, content := range map[string]string{release + ".info": `{"Version": "` + release + `"}`, "list": release + "\n"} {
-		if err := os.WriteFile(filepath.Join(directory, name), []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(directory, name), []byte(content), 0o644))
 	}
 }

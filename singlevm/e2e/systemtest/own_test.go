@@ -76,9 +76,7 @@ func systemPackages(t *testing.T) []string {
 	grep := exec.CommandContext(t.Context(), "git", "grep", "-lE", `require\.(Root|Docker|QEMU|Command|Disk)\(|networktest\.`, "--", "cluster/*_test.go", "internal/*_test.go")
 	grep.Dir = "../../.."
 	said, err := grep.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var names []string
 	for file := range strings.FieldsSeq(string(said)) {
 		names = append(names, path.Dir(file))

@@ -116,22 +116,16 @@ const provide = "sudo mkdir -p " + image.Provided + "/built && sudo cp -r /mnt/t
 func tiny(t *testing.T, directory string) {
 	t.Helper()
 	store, err := image.Open("")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	made, err := store.Tiny(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	handOver(t, filepath.Dir(made.Disk), directory)
 }
 
 // handOver copies a built image to where [provide] takes it from.
 func handOver(t *testing.T, from, directory string) {
 	t.Helper()
-	if err := os.CopyFS(filepath.Join(directory, "tiny", filepath.Base(from)), os.DirFS(from)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(filepath.Join(directory, "tiny", filepath.Base(from)), os.DirFS(from)))
 }
 
 // checkout is a clean clone of the committed sources with programs built from them, and beside it
@@ -140,13 +134,9 @@ func checkout(t *testing.T) string {
 	t.Helper()
 	directory := sharedDirectory(t)
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	sources, err := filepath.Abs("../../..")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, words := range [][]string{
 		{"git", "clone", "-q", "--depth=1", "file://" + sources, directory + "/ciao"},
 		{"make", "-C", directory + "/ciao", "build", "bin/testmachine"},
@@ -258,7 +248,5 @@ func TestDump(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(file, text, 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }

@@ -48,9 +48,7 @@ func sample(n int) vm {
 func openBench(b *testing.B, s *etcdembed.Server) *store.DB {
 	b.Helper()
 	db, err := store.Open(b.Context(), s.Backend(), benchSchema, slog.New(slog.DiscardHandler))
-	if err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, err)
 	b.Cleanup(func() { db.Close() })
 	return db
 }
@@ -177,9 +175,7 @@ func BenchmarkBatch(b *testing.B) {
 			}
 			return nil
 		})
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, err)
 		n += 64
 	}
 	b.ReportMetric(float64(n)/b.Elapsed().Seconds(), "rows/s")
@@ -219,9 +215,7 @@ func BenchmarkGet(b *testing.B) {
 			_, err := vms.Get(r, sample(n%10_000).ID)
 			return err
 		})
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, err)
 	}
 }
 
@@ -254,9 +248,7 @@ func fillBench(b *testing.B, db *store.DB, rows int) {
 			}
 			return nil
 		})
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, err)
 	}
 }
 
@@ -268,26 +260,18 @@ func BenchmarkOpen(b *testing.B) {
 			dir := b.TempDir()
 			if rows > 0 {
 				db, err := etcdembed.Open(b.Context(), etcdembed.Config{Dir: dir, Log: log}, benchSchema)
-				if err != nil {
-					b.Fatal(err)
-				}
+				require.NoError(b, err)
 				fillBench(b, db, rows)
-				if err := db.Close(); err != nil {
-					b.Fatal(err)
-				}
+				require.NoError(b, db.Close())
 			}
 			for b.Loop() {
 				if rows == 0 {
 					dir = b.TempDir()
 				}
 				db, err := etcdembed.Open(b.Context(), etcdembed.Config{Dir: dir, Log: log}, benchSchema)
-				if err != nil {
-					b.Fatal(err)
-				}
+				require.NoError(b, err)
 				b.StopTimer()
-				if err := db.Close(); err != nil {
-					b.Fatal(err)
-				}
+				require.NoError(b, db.Close())
 				b.StartTimer()
 			}
 		})
@@ -313,8 +297,6 @@ func BenchmarkIdle(b *testing.B) {
 
 func cpu(b *testing.B) time.Duration {
 	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, unix.Getrusage(unix.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

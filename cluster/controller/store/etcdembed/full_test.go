@@ -47,9 +47,7 @@ func TestQuota(t *testing.T) {
 		if errors.Is(err, rpctypes.ErrNoSpace) {
 			break
 		}
-		if err := errors.Join(err, s.Move()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, s.Move()))
 	}
 	recovers(t, s, db)
 }
@@ -126,9 +124,7 @@ func TestDeleteAfterALateReader(t *testing.T) {
 func openOn(t *testing.T, s *etcdembed.Server) *store.DB {
 	t.Helper()
 	db, err := store.Open(t.Context(), s.Backend(), counterSchema, testLog(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
 }
@@ -147,9 +143,7 @@ func TestCompaction(t *testing.T) {
 	if err := db.Sync(t.Context()); err != nil {
 		t.Errorf("sync after what is not ours: %v", err)
 	}
-	if err := s.Tidy(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Tidy())
 	if first, last, _ := s.Sizes(); last-first > 6000 {
 		t.Errorf("revisions %d to %d are kept", first, last)
 	}
@@ -179,14 +173,10 @@ func occupy(t *testing.T, disk string, leave uint64) (free func()) {
 	t.Helper()
 	name := filepath.Join(disk, "filler")
 	f, err := os.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for {
 		var fs unix.Statfs_t
-		if err := unix.Statfs(disk, &fs); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, unix.Statfs(disk, &fs))
 		err := unix.Fallocate(int(f.Fd()), 0, 0, int64(fs.Bavail*uint64(fs.Bsize)-leave))
 		if err == nil {
 			break
@@ -195,9 +185,7 @@ func occupy(t *testing.T, disk string, leave uint64) (free func()) {
 			t.Fatal(err)
 		}
 	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, f.Close())
 	return func() {
 		if err := os.Remove(name); err != nil {
 			t.Error(err)
@@ -211,9 +199,7 @@ func TestDiskFull(t *testing.T) {
 	disk := smallDisk(t, 256<<20)
 	s := start(t, etcdembed.Config{Dir: filepath.Join(disk, "data")})
 	db := openOn(t, s)
-	if err := putCounter(t.Context(), db, counter{ID: "before"}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, putCounter(t.Context(), db, counter{ID: "before"}))
 	free := occupy(t, disk, 20<<20)
 	err := putCounter(t.Context(), db, counter{ID: "while"})
 	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "disk") {
@@ -236,16 +222,12 @@ func TestDeleteOnAFullDisk(t *testing.T) {
 	disk := smallDisk(t, 256<<20)
 	config := etcdembed.Config{Dir: filepath.Join(disk, "data")}
 	first := start(t, config)
-	if err := putCounter(t.Context(), openOn(t, first), counter{ID: "before"}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, putCounter(t.Context(), openOn(t, first), counter{ID: "before"}))
 	for range 2 {
 		free := occupy(t, disk, 0)
 		for _, s := range []*etcdembed.Server{first, nil} {
 			if s == nil {
-				if err := first.Close(); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, first.Close())
 				first = start(t, config)
 			}
 			db := openOn(t, first)
@@ -302,9 +284,7 @@ func TestDiskFullAfterWrites(t *testing.T) {
 	fill := strings.Repeat("x", 100_000)
 	for round := range 3 {
 		for n := range 30 {
-			if err := putCounter(t.Context(), db, counter{fmt.Sprint(round, "-", n), n, fill}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, putCounter(t.Context(), db, counter{fmt.Sprint(round, "-", n), n, fill}))
 		}
 		free := occupy(t, disk, 0)
 		if err := s.Move(); err != nil {

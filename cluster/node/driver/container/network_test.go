@@ -26,13 +26,9 @@ import (
 // run creates and starts an instance.
 func (n *node) run(t testing.TB, instance driver.Instance) {
 	t.Helper()
-	if err := n.driver.Create(t.Context(), instance, nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
 	n.port(t, instance)
-	if err := n.driver.Start(t.Context(), instance.ID); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Start(t.Context(), instance.ID))
 }
 
 // output runs a script to its end and returns what it printed.
@@ -42,9 +38,7 @@ func (n *node) output(t testing.TB, instance driver.Instance) string {
 	ctx, cancel := context.WithTimeout(t.Context(), patient)
 	defer cancel()
 	var text bytes.Buffer
-	if err := n.driver.Logs(ctx, instance.ID, -1, true, &text); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Logs(ctx, instance.ID, -1, true, &text))
 	return text.String()
 }
 
@@ -130,9 +124,7 @@ func (n *node) networks(t testing.TB) int {
 	t.Helper()
 	found, err := n.engine.NetworkList(t.Context(), network.ListOptions{Filters: filters.NewArgs(
 		filters.Arg("label", container.LabelCluster+"="+n.config.Cluster))})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return len(found)
 }
 
@@ -141,13 +133,9 @@ func TestNetworkGoesBeforeCreate(t *testing.T) {
 	require.Docker(t)
 	n := newNetworkedNode(t)
 	first, second := n.instance(t, untilStopped), n.instance(t, untilStopped)
-	if err := n.driver.Create(t.Context(), first, nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Create(t.Context(), first, nil))
 	// which leaves its network to the second
-	if err := n.driver.Delete(t.Context(), first.ID); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Delete(t.Context(), first.ID))
 	n.removeNetworks(t)
 	n.run(t, second)
 	n.run(t, first)
@@ -168,9 +156,7 @@ func TestNetworkGoesBeforeNewGeneration(t *testing.T) {
 	n := newNetworkedNode(t)
 	instance := n.instance(t, untilStopped)
 	n.run(t, instance)
-	if err := n.driver.Stop(t.Context(), instance.ID, time.Second); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Stop(t.Context(), instance.ID, time.Second))
 	n.removeNetworks(t)
 	instance.Generation = 2
 	n.run(t, instance)
@@ -190,28 +176,20 @@ func TestNetworkOfAnEarlierCreate(t *testing.T) {
 			before, later := []driver.Instance{n.instance(t, untilStopped), n.instance(t, untilStopped)}, n.open(t)
 			for _, delete := range []bool{false, true} { // leave two networks
 				for _, instance := range before {
-					if err := act(t, n.driver, instance, delete); err != nil {
-						t.Fatal(err)
-					}
+					require.NoError(t, act(t, n.driver, instance, delete))
 				}
 			}
 			if err := later.Delete(t.Context(), "nobody"); err != nil { // it looks what there is
 				t.Fatal(err)
 			}
 			for _, instance := range before {
-				if err := act(t, n.driver, instance, false); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, act(t, n.driver, instance, false))
 			}
 			for _, i := range order {
-				if err := act(t, later, before[i], false); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, act(t, later, before[i], false))
 			}
 			third := n.instance(t, untilStopped)
-			if err := errors.Join(act(t, later, before[0], true), act(t, later, third, false)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, errors.Join(act(t, later, before[0], true), act(t, later, third, false)))
 			if one, other := n.networkOf(t, before[1]), n.networkOf(t, third); one == other {
 				t.Errorf("two containers are on network %s", one)
 			}
@@ -231,9 +209,7 @@ func act(t *testing.T, d *container.Driver, instance driver.Instance, delete boo
 func (n *node) networkOf(t *testing.T, instance driver.Instance) string {
 	t.Helper()
 	found, err := n.engine.ContainerInspect(t.Context(), container.Name(n.config.Node, instance.ID))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(found.HostConfig.NetworkMode)
 }
 
@@ -245,9 +221,7 @@ func TestNetworkComesAndGoes(t *testing.T) {
 	n := newNetworkedNode(t)
 	one, two := n.instance(t, untilStopped), n.instance(t, untilStopped)
 	for i, instance := range []driver.Instance{one, two} {
-		if err := n.driver.Create(t.Context(), instance, nil); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.driver.Create(t.Context(), instance, nil))
 		n.port(t, instance)
 		if got := n.networks(t); got != i+1 {
 			t.Fatalf("%d networks after %d instances", got, i+1)
@@ -260,9 +234,7 @@ func TestNetworkComesAndGoes(t *testing.T) {
 		}
 	}
 	n.driver = n.open(t)
-	if err := n.driver.Delete(t.Context(), one.ID); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Delete(t.Context(), one.ID))
 	three, four := n.instance(t, untilStopped), n.instance(t, untilStopped)
 	n.run(t, three)
 	if got := n.networks(t); got != 2 {
@@ -273,13 +245,9 @@ func TestNetworkComesAndGoes(t *testing.T) {
 		t.Errorf("%d networks of 3 instances", got)
 	}
 	for _, instance := range []driver.Instance{two, three, four} {
-		if err := n.driver.Delete(t.Context(), instance.ID); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.driver.Delete(t.Context(), instance.ID))
 	}
-	if err := n.driver.Clean(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.driver.Clean(t.Context()))
 	if got := n.networks(t); got != 0 {
 		t.Errorf("%d networks after the node was cleaned", got)
 	}
@@ -362,9 +330,7 @@ func TestPluginRefuses(t *testing.T) {
 	directory := t.TempDir()
 	config := netplugin.Config{Cluster: "t", Node: "0123456789", Directory: directory}
 	plugin, err := netplugin.Listen(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := netplugin.Listen(config); !errors.Is(err, cluster.ErrConflict) {
 		t.Errorf("a second plugin on the same socket: %v", err)
 	}
@@ -408,14 +374,10 @@ func caller(t *testing.T, socket string) func(call, body string) map[string]any 
 	t.Cleanup(transport.CloseIdleConnections)
 	return func(call, body string) map[string]any {
 		answer, err := (&http.Client{Transport: transport}).Post("http://plugin/"+call, "application/json", strings.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer answer.Body.Close()
 		text, err := io.ReadAll(answer.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got := map[string]any{}
 		if err := json.Unmarshal(text, &got); err != nil {
 			t.Fatalf("%s answered %q", call, text)

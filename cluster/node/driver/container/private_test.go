@@ -40,14 +40,10 @@ func newPrivateEngine(t *testing.T, options ...func(*privateEngine)) *privateEng
 	t.Helper()
 	require.Command(t, "dockerd", "containerd")
 	directory, err := os.MkdirTemp("", "ciao-engine")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// In memory, its layers can be overlays wherever the test runs, in a container as well.
 	data := filepath.Join(directory, "data")
-	if err := os.Mkdir(data, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(data, 0o700))
 	if err := unix.Mount("tmpfs", data, "tmpfs", 0, "size=1g,mode=0700"); err != nil {
 		t.Fatalf("mount a place for the private engine's data: %v", err)
 	}
@@ -94,17 +90,13 @@ func hasContainerdStore(t *testing.T, engine *client.Client) bool {
 func makeBridge(t *testing.T) string {
 	t.Helper()
 	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "cy" + random(4)}}
-	if err := netlink.LinkAdd(bridge); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, netlink.LinkAdd(bridge))
 	t.Cleanup(func() { netlink.LinkDel(bridge) })
 	address, err := netlink.ParseAddr("172.31.250.1/24")
 	if err == nil {
 		err = netlink.AddrAdd(bridge, address)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return bridge.Name
 }
 
@@ -131,15 +123,11 @@ func (e *privateEngine) begin(t *testing.T) {
 func (e *privateEngine) run(t *testing.T, program string, arguments ...string) *exec.Cmd {
 	t.Helper()
 	log, err := os.OpenFile(filepath.Join(e.directory, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer log.Close()
 	command := exec.Command(program, arguments...)
 	command.Stdout, command.Stderr, command.Env = log, log, append(os.Environ(), e.environment...)
-	if err := command.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, command.Start())
 	return command
 }
 
@@ -157,9 +145,7 @@ func (e *privateEngine) end(t *testing.T, signal syscall.Signal) {
 // freeze stops the engine's process, and returns when the last of its threads stands still.
 func (e *privateEngine) freeze(t *testing.T) (thaw func()) {
 	t.Helper()
-	if err := e.process.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, e.process.Process.Signal(syscall.SIGSTOP))
 	for !stopped(e.process.Process.Pid) {
 		if t.Context().Err() != nil {
 			t.Fatal("the private engine does not stop")

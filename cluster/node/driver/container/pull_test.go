@@ -96,9 +96,7 @@ func sum(blob []byte) string {
 func busyboxLayer(t *testing.T) (compressed []byte, uncompressed string) {
 	t.Helper()
 	program, err := os.ReadFile(busyboxprogram.Path())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var plain, packed bytes.Buffer
 	archive := tar.NewWriter(&plain)
 	archive.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "busybox", Mode: 0o755, Size: int64(len(program))})
@@ -245,9 +243,7 @@ func TestUnknownCommand(t *testing.T) {
 	for program, says := range map[string]string{"/no/such/program": `no program "/no/such/program"; correct`, "echo hello": "each word"} {
 		instance := n.instance(t, "")
 		instance.Spec.Command = []string{program}
-		if err := n.driver.Create(t.Context(), instance, nil); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.driver.Create(t.Context(), instance, nil))
 		err := n.driver.Start(t.Context(), instance.ID)
 		if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), says) {
 			t.Errorf("start of %s: %v, want %q", program, err, says)

@@ -26,9 +26,7 @@ import (
 func uploaded(t *testing.T, format cluster.ImageFormat, data []byte) *driver.Image {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "content")
-	if err := os.WriteFile(name, data, 0o400); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, data, 0o400))
 	return &driver.Image{Path: name, ImageContent: cluster.ImageContent{Name: "mine", Format: format, Digest: "sha256:" + strings.Repeat("ab", 32)}}
 }
 
@@ -37,20 +35,14 @@ func uploaded(t *testing.T, format cluster.ImageFormat, data []byte) *driver.Ima
 func saved(t *testing.T, n *node, files []byte, name string) []byte {
 	t.Helper()
 	answer, err := n.engine.ImageImport(t.Context(), image.ImportSource{Source: bytes.NewReader(files), SourceName: "-"}, name, image.ImportOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	io.Copy(io.Discard, answer)
 	answer.Close()
 	archive, err := n.engine.ImageSave(t.Context(), []string{name})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer archive.Close()
 	data, err := io.ReadAll(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if _, err := n.engine.ImageRemove(t.Context(), name, image.RemoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -63,14 +55,10 @@ func exported(t *testing.T, n *node) []byte {
 	instance := n.instance(t, untilStopped)
 	n.run(t, instance)
 	archive, err := n.engine.ContainerExport(t.Context(), container.Name(n.config.Node, instance.ID))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer archive.Close()
 	data, err := io.ReadAll(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return data
 }
 
@@ -78,9 +66,7 @@ func exported(t *testing.T, n *node) []byte {
 func (n *node) images(t *testing.T) (references []string) {
 	t.Helper()
 	all, err := n.engine.ImageList(t.Context(), image.ListOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, one := range all {
 		for _, reference := range one.RepoTags {
 			if strings.HasPrefix(reference, "ciao-uploaded/"+n.config.Cluster+":") {
@@ -117,18 +103,12 @@ func TestUploadedImagesRun(t *testing.T) {
 			}
 			second := n.instance(t, untilStopped)
 			second.Image = instance.Image
-			if err := n.driver.Create(t.Context(), second, nil); err != nil {
-				t.Fatal(err)
-			}
-			if err := n.driver.Delete(t.Context(), instance.ID); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.driver.Create(t.Context(), second, nil))
+			require.NoError(t, n.driver.Delete(t.Context(), instance.ID))
 			if left := n.images(t); len(left) != 1 {
 				t.Errorf("with a container left, the engine has %v", left)
 			}
-			if err := n.driver.Delete(t.Context(), second.ID); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.driver.Delete(t.Context(), second.ID))
 			if left := n.images(t); len(left) != 0 {
 				t.Errorf("without containers, the engine has %v", left)
 			}
@@ -144,9 +124,7 @@ func TestUploadedImageImportedTwice(t *testing.T) {
 	n := newNode(t, "")
 	label := filters.NewArgs(filters.Arg("label", container.LabelUploaded))
 	before, err := n.engine.ImageList(t.Context(), image.ListOptions{Filters: label})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	content := uploaded(t, cluster.FormatTar, exported(t, n))
 	var instances []driver.Instance
 	for range 2 {
@@ -161,9 +139,7 @@ func TestUploadedImageImportedTwice(t *testing.T) {
 		}
 	}
 	for _, instance := range instances {
-		if err := n.driver.Delete(t.Context(), instance.ID); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.driver.Delete(t.Context(), instance.ID))
 	}
 	left, err := n.engine.ImageList(t.Context(), image.ListOptions{Filters: label})
 	if err != nil || len(left) != len(before) {
@@ -181,9 +157,7 @@ func TestDeleteSparesAnotherInstancesUnnamedKeptImage(t *testing.T) {
 	saving, deleted := n.instance(t, untilStopped), n.instance(t, untilStopped)
 	for _, instance := range []driver.Instance{saving, deleted} {
 		instance.Spec.Image, instance.Image = "mine", content
-		if err := n.driver.Create(t.Context(), instance, nil); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.driver.Create(t.Context(), instance, nil))
 	}
 	label := filters.NewArgs(filters.Arg("label", container.LabelInstance+"="+saving.ID))
 	found, err := n.engine.ContainerList(t.Context(), engine.ListOptions{All: true, Filters: label})
@@ -191,12 +165,8 @@ func TestDeleteSparesAnotherInstancesUnnamedKeptImage(t *testing.T) {
 		t.Fatal(found, err)
 	}
 	kept, err := n.engine.ContainerCommit(t.Context(), found[0].ID, engine.CommitOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.driver.Delete(t.Context(), deleted.ID); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, n.driver.Delete(t.Context(), deleted.ID))
 	if _, err := n.engine.ImageRemove(t.Context(), kept.ID, image.RemoveOptions{}); err != nil {
 		t.Errorf("the saved files of the other instance are gone: %v", err)
 	}
@@ -206,13 +176,9 @@ func TestDeleteSparesAnotherInstancesUnnamedKeptImage(t *testing.T) {
 func (n *node) untag(t *testing.T, reference string) {
 	t.Helper()
 	var empty bytes.Buffer
-	if err := tar.NewWriter(&empty).Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, tar.NewWriter(&empty).Close())
 	answer, err := n.engine.ImageImport(t.Context(), image.ImportSource{Source: &empty, SourceName: "-"}, reference, image.ImportOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	io.Copy(io.Discard, answer)
 	answer.Close()
 	if _, err := n.engine.ImageRemove(t.Context(), reference, image.RemoveOptions{}); err != nil {

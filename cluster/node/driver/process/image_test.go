@@ -22,9 +22,7 @@ func image(t *testing.T, contents map[string]string) *driver.Image {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "image.tar")
 	file, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer file.Close()
 	writer := tar.NewWriter(file)
 	for name, content := range contents {
@@ -32,16 +30,12 @@ func image(t *testing.T, contents map[string]string) *driver.Image {
 		if target, link := strings.CutPrefix(content, "-> "); link {
 			header.Typeflag, header.Linkname, header.Size, content = tar.TypeSymlink, target, 0, ""
 		}
-		if err := writer.WriteHeader(header); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, writer.WriteHeader(header))
 		if _, err := writer.Write([]byte(content)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := writer.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, writer.Close())
 	return &driver.Image{ImageContent: cluster.ImageContent{Name: "tools", Format: cluster.FormatTar}, Path: path}
 }
 
@@ -50,17 +44,11 @@ func pipe(t *testing.T, name string) *driver.Image {
 	t.Helper()
 	made := image(t, nil)
 	file, err := os.Create(made.Path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer file.Close()
 	writer := tar.NewWriter(file)
-	if err := writer.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeFifo, Mode: 0o644}); err != nil {
-		t.Fatal(err)
-	}
-	if err := writer.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, writer.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeFifo, Mode: 0o644}))
+	require.NoError(t, writer.Close())
 	return made
 }
 
@@ -68,9 +56,7 @@ func pipe(t *testing.T, name string) *driver.Image {
 func TestImage(t *testing.T) {
 	require.Command(t, "busybox")
 	busybox, err := os.ReadFile("/bin/busybox")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	n := newNode(t)
 	instance := n.instance(t, "sh", "-c", "exec 2>&1; /bin/busybox ls -d /usr /etc/os-release; cat /data; id -u; echo $(/bin/busybox cut -d' ' -f2 /etc/resolv.conf)")
 	instance.Spec.Image, instance.Spec.User, instance.Spec.Directory = "tools", "1234", "/srv"
@@ -110,18 +96,14 @@ func TestVolumeFromImage(t *testing.T) {
 	require.Slow(t)
 	require.Command(t, "busybox")
 	busybox, err := os.ReadFile("/bin/busybox")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	n := newNode(t)
 	instance := n.instance(t, "sh", "-c", "exec 2>&1; cat /data/note && echo mine >/data/note && echo more >/data/new; cat /none/note; echo new >/none/note")
 	instance.Spec.Image, instance.Spec.User = "tools", "1234"
 	instance.Image = image(t, map[string]string{"bin/busybox": string(busybox), "bin/sh": "-> busybox", "bin/cat": "-> busybox", "srv/note": "of the image\n", "data": "-> srv"})
 	for _, target := range []string{"/data", "/none"} {
 		directory := filepath.Join(t.TempDir(), "files")
-		if err := os.Mkdir(directory, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Mkdir(directory, 0o755))
 		instance.Volumes = append(instance.Volumes, driver.Volume{Name: target[1:], Target: target, Place: storage.Place{Directory: directory}})
 	}
 	n.begin(t, instance)
@@ -151,9 +133,7 @@ func TestVolumeGetsTheAttributesOfTheImage(t *testing.T) {
 func TestBadImages(t *testing.T) {
 	n := newNode(t)
 	text := filepath.Join(t.TempDir(), "text.tar")
-	if err := os.WriteFile(text, []byte("no archive"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(text, []byte("no archive"), 0o644))
 	for name, test := range map[string]struct {
 		image *driver.Image
 		user  string

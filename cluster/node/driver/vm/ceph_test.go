@@ -27,9 +27,7 @@ func TestVolumesInCeph(t *testing.T) {
 	require.Slow(t)
 	c := cephtest.Start(t)
 	disks, err := ceph.Open(ceph.Config{Pool: cephtest.Pool, Configuration: c.Configuration, User: cephtest.User, Keyring: c.Keyring})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, test := range map[string]func(*testing.T, cephtest.Cluster, *ceph.Driver){
 		"Boot": testBootFromCeph, "Attach": testAttachOfCeph, "Copy": testCopyWithCeph, "Grow": testGrowInCeph, "Migration": testMigrationInCeph,
 	} {
@@ -46,9 +44,7 @@ func inCeph(t *testing.T, disks *ceph.Driver, name, image string) driver.Volume 
 	if err == nil {
 		v.Place, err = disks.Find(t.Context(), v.ID)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return v
 }
 
@@ -56,9 +52,7 @@ func inCeph(t *testing.T, disks *ceph.Driver, name, image string) driver.Volume 
 func lettered(t *testing.T, word string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "data.raw")
-	if err := os.WriteFile(path, append([]byte(word), make([]byte, 1<<20-len(word))...), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, append([]byte(word), make([]byte, 1<<20-len(word))...), 0o600))
 	return path
 }
 
@@ -76,9 +70,7 @@ func testBootFromCeph(t *testing.T, c cephtest.Cluster, disks *ceph.Driver) {
 			t.Error(err)
 		}
 	})
-	if err := b.Create(t.Context(), instance, nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Create(t.Context(), instance, nil))
 	for range 2 {
 		b.runs(t, instance, "mineW\n")
 	}
@@ -198,27 +190,17 @@ func TestKeysAreNotOnTheCommandLine(t *testing.T) {
 	place := storage.Place{RBD: storage.RBD{Configuration: "/nowhere/ceph.conf", Pool: "p", Image: "i", User: "u", Key: "c2VjcmV0"}}
 	instance.Volumes = []driver.Volume{{ID: uuid.NewString(), Name: "far", Place: place}}
 	t.Cleanup(func() { b.Delete(context.Background(), instance.ID) })
-	if err := b.Create(t.Context(), instance, nil); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Create(t.Context(), instance, nil))
 	var h handed
 	defer h.close()
 	described, err := b.carrier(instance.ID).describe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	accelerator, err := b.choose(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	machine, err := b.carrier(instance.ID).open(described, accelerator, nil, &h)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	line, err := b.carrier(instance.ID).command(machine, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if all := strings.Join(line, " "); strings.Contains(all, "c2VjcmV0") || !strings.Contains(all, `"image":"i"`) {
 		t.Errorf("the command line is %s", all)
 	}

@@ -66,9 +66,7 @@ func limited(t *testing.T, c cephtest.Cluster) Config {
 func open(t *testing.T, c Config) *Driver {
 	t.Helper()
 	d, err := Open(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return d
 }
 
@@ -76,30 +74,22 @@ func open(t *testing.T, c Config) *Driver {
 func made(t *testing.T, d *Driver) (string, storage.Place) {
 	t.Helper()
 	id := uuid.NewString()
-	if err := d.Create(t.Context(), storage.Volume{ID: id, Content: cluster.ContentDisk, SizeMiB: 16}, storage.Origin{}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Create(t.Context(), storage.Volume{ID: id, Content: cluster.ContentDisk, SizeMiB: 16}, storage.Origin{}))
 	place, err := d.Find(t.Context(), id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return id, place
 }
 
 func writeFile(t *testing.T, path string, data []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, data, 0o600))
 }
 
 // client is a program of QEMU that has an image open.
 func client(t *testing.T, place storage.Place, args ...string) *exec.Cmd {
 	t.Helper()
 	key, err := place.RBD.Key.File()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { key.Close() })
 	d := &Driver{config: Config{Configuration: place.RBD.Configuration, User: place.RBD.User, Pool: place.RBD.Pool, Namespace: place.RBD.Namespace}}
 	all := append([]string{"--object", "secret,id=key,format=base64,file=/proc/self/fd/3", "--image-opts"}, args...)
@@ -143,9 +133,7 @@ func decode(t *testing.T, words string) string {
 	var data []byte
 	for _, word := range strings.Fields(words) {
 		one, err := hex.DecodeString(word)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		data = append(data, one...)
 	}
 	return string(data)
@@ -157,9 +145,7 @@ func size(t *testing.T, c cephtest.Cluster, place storage.Place) int64 {
 		Size int64 `json:"size"`
 	}
 	said := c.RBD(t, "info", "--format", "json", place.RBD.Pool+"/"+place.RBD.Namespace+"/"+place.RBD.Image)
-	if err := json.Unmarshal([]byte(said), &info); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(said), &info))
 	return info.Size >> 20
 }
 
@@ -168,14 +154,10 @@ func size(t *testing.T, c cephtest.Cluster, place storage.Place) int64 {
 func testFence(t *testing.T, c cephtest.Cluster) {
 	d := open(t, config(c))
 	id, place := made(t, d)
-	if err := d.Fence(t.Context(), id, 1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Fence(t.Context(), id, 1))
 	former := begin(t, place)
 	former.write(t, "one", true)
-	if err := d.Fence(t.Context(), id, 2); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Fence(t.Context(), id, 2))
 	former.write(t, "two", false)
 	writeNote(t, place, "three")
 	if err := d.Fence(t.Context(), id, 1); !errors.Is(err, cluster.ErrConflict) {
@@ -268,9 +250,7 @@ func testDeleteCutsOff(t *testing.T, c cephtest.Cluster) {
 	id, place := made(t, d)
 	former := begin(t, place)
 	former.write(t, "one", true)
-	if err := d.Delete(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Delete(t.Context(), id))
 	if _, err := d.Find(t.Context(), id); !errors.Is(err, cluster.ErrNotFound) {
 		t.Errorf("deleted: %v, want not found", err)
 	}
@@ -290,19 +270,13 @@ func testHalf(t *testing.T, c cephtest.Cluster) {
 		t.Errorf("listed %v, %v", ids, err)
 	}
 	volume := storage.Volume{ID: id, Content: cluster.ContentDisk, SizeMiB: 16}
-	if err := d.Create(t.Context(), volume, storage.Origin{}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Create(t.Context(), volume, storage.Origin{}))
 	if got := size(t, c, d.place(id)); got != 16 {
 		t.Errorf("it has %d MiB, want 16", got)
 	}
-	if err := d.Delete(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Delete(t.Context(), id))
 	begin()
-	if err := d.Delete(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Delete(t.Context(), id))
 	if left := c.RBD(t, "ls", d.pool()); left != "" {
 		t.Errorf("left: %s", left)
 	}
@@ -316,9 +290,7 @@ func testLate(t *testing.T, c cephtest.Cluster) {
 	create := func() image {
 		c.RBD(t, "create", "--size", "1M", d.spec(id))
 		found, err := d.look(t.Context(), id)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return found
 	}
 	late := create()
@@ -327,9 +299,7 @@ func testLate(t *testing.T, c cephtest.Cluster) {
 	if _, err := d.rbd(t.Context(), "image-meta", "set", d.spec(id), late.mark(), "yes"); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.clean(t.Context(), late); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.clean(t.Context(), late))
 	if found, err := d.look(t.Context(), id); err != nil || found.whole() {
 		t.Errorf("%+v, %v", found, err)
 	}

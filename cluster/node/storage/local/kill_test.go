@@ -64,14 +64,10 @@ func TestKilledAtAnyMoment(t *testing.T) {
 			for range 25 {
 				command := exec.CommandContext(t.Context(), os.Args[0])
 				command.Env = append(os.Environ(), childDirectory+"="+directory, childSource+"="+source, childContent+"="+string(content))
-				if err := command.Start(); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, command.Start())
 				// the moment of death: any will do
 				time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond)
-				if err := command.Process.Kill(); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, command.Process.Kill())
 				if command.Wait(); command.ProcessState.Exited() {
 					t.Fatal("it ended by itself")
 				}
@@ -86,23 +82,15 @@ func TestKilledAtAnyMoment(t *testing.T) {
 func fillSource(t *testing.T, directory, id string, content cluster.VolumeContent) {
 	t.Helper()
 	d, err := Open(directory)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer d.Close()
-	if err := d.Create(t.Context(), storage.Volume{ID: id, Content: content, SizeMiB: 16}, storage.Origin{}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Create(t.Context(), storage.Volume{ID: id, Content: content, SizeMiB: 16}, storage.Origin{}))
 	place, err := d.Find(t.Context(), id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	write(t, place, note)
 	for i := range manyFiles {
 		if content == cluster.ContentFiles {
-			if err := os.WriteFile(filepath.Join(place.Directory, strconv.Itoa(i)), nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(filepath.Join(place.Directory, strconv.Itoa(i)), nil, 0o600))
 		}
 	}
 }
@@ -112,20 +100,14 @@ func fillSource(t *testing.T, directory, id string, content cluster.VolumeConten
 func examine(t *testing.T, directory, source string) (copies int) {
 	t.Helper()
 	d, err := Open(directory)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer d.Close()
 	require.NoError(t, d.RemoveLeftovers())
 	ids, err := d.List(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, id := range ids {
 		place, err := d.Find(t.Context(), id)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if got := read(t, place); got != note {
 			t.Errorf("volume %s says %q, want %q", id, got, note)
 		}

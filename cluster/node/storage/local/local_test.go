@@ -59,15 +59,11 @@ func TestConformance(t *testing.T) {
 func write(t *testing.T, place storage.Place, text string) {
 	t.Helper()
 	if place.Directory != "" {
-		if err := os.WriteFile(filepath.Join(place.Directory, "note"), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(place.Directory, "note"), []byte(text), 0o644))
 		return
 	}
 	pattern := t.TempDir() + "/pattern"
-	if err := os.WriteFile(pattern, append([]byte(text), make([]byte, 512-len(text))...), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(pattern, append([]byte(text), make([]byte, 512-len(text))...), 0o600))
 	tool(t, "qemu-io", "-f", "qcow2", "-c", "write -s "+pattern+" 0 512", place.File.Path)
 }
 
@@ -83,9 +79,7 @@ func read(t *testing.T, place storage.Place) string {
 	raw := filepath.Join(t.TempDir(), "raw")
 	tool(t, "qemu-img", "convert", "-f", "qcow2", "-O", "raw", place.File.Path, raw)
 	data, err := os.ReadFile(raw)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(bytes.TrimRight(data[:512], "\x00"))
 }
 
@@ -94,9 +88,7 @@ func size(t *testing.T, place storage.Place) int64 {
 	var info struct {
 		Size int64 `json:"virtual-size"`
 	}
-	if err := json.Unmarshal(tool(t, "qemu-img", "info", "--output=json", place.File.Path), &info); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(tool(t, "qemu-img", "info", "--output=json", place.File.Path), &info))
 	return info.Size >> 20
 }
 
@@ -112,9 +104,7 @@ func tool(t *testing.T, program string, args ...string) []byte {
 func rawImage(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "image.raw")
-	if err := os.WriteFile(name, append([]byte(note), make([]byte, 1<<20-len(note))...), 0o444); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, append([]byte(note), make([]byte, 1<<20-len(note))...), 0o444))
 	return name
 }
 
@@ -127,20 +117,14 @@ func tarImage(t *testing.T, headers ...*tar.Header) string {
 		if header.Typeflag == tar.TypeReg || header.Typeflag == 0 {
 			header.Size = int64(len(note))
 		}
-		if err := w.WriteHeader(header); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.WriteHeader(header))
 		if header.Size > 0 {
 			io.WriteString(w, note)
 		}
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.Close())
 	name := filepath.Join(t.TempDir(), "image.tar")
-	if err := os.WriteFile(name, out.Bytes(), 0o444); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, out.Bytes(), 0o444))
 	return name
 }
 
@@ -157,9 +141,7 @@ func TestArchivesCannotLeaveTheVolume(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			directory := t.TempDir()
 			d, err := Open(filepath.Join(directory, "volumes"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			id := uuid.NewString()
 			err = d.Create(t.Context(), storage.Volume{ID: id, Content: cluster.ContentFiles}, storage.Origin{
 				Image: &storage.Image{Path: tarImage(t, headers...), Format: cluster.FormatTar}})
@@ -176,9 +158,7 @@ func TestArchivesCannotLeaveTheVolume(t *testing.T) {
 func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 	require.Root(t)
 	d, err := Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	id := uuid.NewString()
 	image := tarImage(t,
 		&tar.Header{Name: "./", Typeflag: tar.TypeDir, Mode: 0o2770, Uid: 999, Gid: 998},
@@ -188,13 +168,9 @@ func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 		&tar.Header{Name: "bin/again", Typeflag: tar.TypeLink, Linkname: "bin/su"},
 		&tar.Header{Name: "dev/mem", Typeflag: tar.TypeChar, Mode: 0o666, Devmajor: 1, Devminor: 1})
 	err = d.Create(t.Context(), storage.Volume{ID: id, Content: cluster.ContentFiles}, storage.Origin{Image: &storage.Image{Path: image, Format: cluster.FormatTar}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	place, err := d.Find(t.Context(), id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got := tool(t, "sh", "-c", "cd "+place.Directory+" && stat -c '%n %A %u %g %h' bin bin/su bin/alias && stat -c '%A %u %g' . && stat -c %Y bin/su && ls -A dev")
 	want := "bin drwxr-x--- 7 0 2\nbin/su -rwsr-xr-x 33 34 2\nbin/alias lrwxrwxrwx 0 0 1\ndrwxrws--- 999 998\n1000000000\n"
 	if string(got) != want {
@@ -253,26 +229,18 @@ func TestLeftoversAreRemovedAfterOpen(t *testing.T) {
 func TestDirectoryIsLocked(t *testing.T) {
 	directory := t.TempDir()
 	first, err := Open(directory)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	making := filepath.Join(directory, newPrefix+uuid.NewString())
-	if err := os.Mkdir(making, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(making, 0o700))
 	if _, err := Open(directory); !errors.Is(err, cluster.ErrConflict) {
 		t.Errorf("opened twice: %v, want conflict", err)
 	}
 	if _, err := os.Stat(making); err != nil {
 		t.Errorf("the second took away what the first was making: %v", err)
 	}
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, first.Close())
 	second, err := Open(directory)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	second.Close()
 	if _, err := os.Stat(making); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("what the first left is still there: %v", err)
