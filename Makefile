@@ -10,8 +10,8 @@ VERSION := $(shell git describe --tags --always 2>/dev/null || echo unversioned)
 PROGRAMS := ./cluster/cmd/ciao ./singlevm/cmd/singlevm ./bat/cmd/bat ./ccloudvm/cmd/ccloudvm
 GO := go
 # The same flags wherever there is no race detector, so that every package is compiled once for all of them.
-# The linker would drop the debugging information anyway. The packages that are compiled once for each noun mostly wait
-# for the network, and inlining adds up to a half to their compile time and size.
+# The linker would drop the debugging information anyway. The large packages of the API and the front ends mostly wait
+# for the network, and inlining adds up to three quarters to their compile time.
 # LDFLAGS sets the version. Go's own stamp writes to the user's module cache, also in tests that run as root.
 export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -buildvcs=false -gcflags=all=-dwarf=false \
   $(foreach package,controller/apiserver cli internal/nouns web,'-gcflags=github.com/ciaocloud/ciao/cluster/$(package)=-dwarf=false -l'))
