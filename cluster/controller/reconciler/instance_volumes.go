@@ -161,7 +161,7 @@ func reunion(view store.Reader, i cluster.Instance, returned cluster.Volume) str
 
 // restoring returns the reason why an instance must wait for its data; empty if it may start.
 func restoring(view store.Reader, i cluster.Instance) string {
-	volumes := slices.Collect(state.Volumes.By(view, state.ByInstance, i.ID)) // keeps i on the stack
+	volumes := slices.Collect(state.Volumes.By(view, state.ByInstance, i.ID)) // a range-over-func would move i to the heap
 	for _, v := range volumes {
 		switch {
 		case v.Restoring != "":

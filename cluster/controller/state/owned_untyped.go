@@ -41,7 +41,7 @@ func (o *AnyOwned) Kind() string { return strings.ReplaceAll(strings.ToLower(o.w
 // Plural is the noun's plural for programs: "ssh-keys".
 func (o *AnyOwned) Plural() string { return o.rows.Name() }
 
-// ownerKey is an owner's value in the index ByTenant.
+// ownerKey returns the key under which the ByTenant index lists a tenant's rows.
 func ownerKey(tenant string) string { return cmp.Or(tenant, "public") }
 
 // Owners are the values of the index ByTenant whose rows a scope may see, for a watch of the store.
