@@ -1,7 +1,6 @@
-package cluster_test
+package tree_test
 
 import (
-	"flag"
 	"fmt"
 	"go/ast"
 	"go/constant"
@@ -20,9 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
-const limitsPage = "../docs/use/limits.md"
-
-var renewLimits = flag.Bool("renew-limits", false, "write the table of "+limitsPage)
+const limitsPage = "docs/use/limits.md"
 
 // constants reads the constants of the tree's packages from their source, so that the table can
 // show unexported ones.
@@ -31,11 +28,11 @@ type constants struct {
 	scopes map[string]*types.Scope // by directory
 }
 
-// value is that of a name such as node/driver/vm.maxOutput, relative to this directory.
+// value is that of a name such as node/driver/vm.maxOutput, relative to the folder cluster.
 func (c constants) value(name string) constant.Value {
 	c.t.Helper()
 	dot := strings.LastIndex(name, ".")
-	directory := filepath.Clean(name[:dot])
+	directory := filepath.Join("cluster", name[:dot])
 	if c.scopes[directory] == nil {
 		c.scopes[directory] = c.load(directory)
 	}
@@ -243,11 +240,11 @@ func TestLimitsPage(t *testing.T) {
 		t.Fatalf("%s lacks the comments around the table", limitsPage)
 	}
 	table := limitsTable(constants{t, map[string]*types.Scope{}})
-	if *renewLimits {
+	if *update {
 		if err := os.WriteFile(limitsPage, []byte(before+begin+table+end+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	} else if diff := cmp.Diff(table, written); diff != "" {
-		t.Errorf("go test ./cluster -run TestLimitsPage -renew-limits (-code +page): %s", diff)
+		t.Errorf("go test ./internal/tree -update (-code +page): %s", diff)
 	}
 }
