@@ -5,16 +5,16 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
-func TestRestoreWithoutANodeIsAnnouncedOnce(t *testing.T) {
+func TestLongReasonIsPrintedOnceInFull(t *testing.T) {
+	const long = "waiting for a connected compute node that supports backups, and suits the instances with the data"
 	var out strings.Builder
 	line := newProgress(&out)
-	for _, reason := range []string{"waiting for db to stop", state.NoRestoreNode, state.NoRestoreNode} {
+	for _, reason := range []string{"waiting for db to stop", long, long} {
 		line.copying(reason, cluster.CopyProgress{})
 	}
-	if strings.Count(out.String(), "waiting") != 1 {
+	if strings.Count(out.String(), "waiting") != 1 || !strings.Contains(out.String(), long) {
 		t.Errorf("it printed %q", out.String())
 	}
 }

@@ -33,13 +33,15 @@ func (w *waitFlags) longFlags() []cli.Flag {
 	return []cli.Flag{w.flags()[0], w.limit(24*time.Hour, "longest `TIME` to wait")}
 }
 
-// copying shows why a copy waits, or its progress.
+// copying shows why a copy waits, or its progress. A reason that does not fit on the progress line
+// is also printed in full, so that its remedy is not cut off.
 func (p *progress) copying(reason string, step cluster.CopyProgress) {
-	if strings.HasPrefix(reason, "waiting for a connected ") || strings.HasPrefix(reason, "waiting ") && strings.Contains(reason, "`ciao ") {
+	const width = 79
+	if len(reason) > width {
 		p.announce("note", reason)
 	}
 	if p.out != nil {
-		p.draw("%.79s", terminal.Printable(cmp.Or(reason, nouns.ProgressText(step), "waiting")))
+		p.draw("%.*s", width, terminal.Printable(cmp.Or(reason, nouns.ProgressText(step), "waiting")))
 	}
 }
 

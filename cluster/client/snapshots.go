@@ -188,7 +188,7 @@ type copyStatus struct {
 func (c *Client) awaitCopy(ctx context.Context, changeType, title string, see func(string, cluster.CopyProgress), look func(context.Context) (copyStatus, error)) error {
 	var last copyStatus
 	err := c.follow(ctx, changeType, func(ctx context.Context) (_ bool, err error) {
-		if last, err = look(ctx); err == nil && see != nil {
+		if last, err = look(ctx); err == nil && see != nil && last.state != cluster.CopyFailed { // the error has that reason
 			see(last.reason, last.progress)
 		}
 		return last.state != cluster.CopyPending && last.state != cluster.CopyRunning, err

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/advice"
 )
 
 // Terminal is what the user's end of a stream reads and writes.
@@ -74,11 +75,11 @@ func (t Terminal) receive(m Message, room *credit) (result Result, last bool, er
 		n, err = takenIn(m)
 		room.give(n)
 	case Ended:
-		result, err = ResultIn(m)
+		end, err := endingIn(m)
 		if err == nil {
-			err = result.Err()
+			err = advice.Mark(end.Err(), end.Advice)
 		}
-		return result, true, err
+		return end.Result, true, err
 	default:
 		err = strange(m)
 	}

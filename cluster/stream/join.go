@@ -95,7 +95,7 @@ var errLost = fmt.Errorf("%w: the connection to the instance's node broke; `ciao
 
 // tell ends the user's stream with an error.
 func tell(ctx context.Context, user Conn, why error) error {
-	last, err := resultOf(0, why).message()
+	last, err := ended(0, why)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/advice"
 	"github.com/ciaocloud/ciao/internal/clip"
 )
 
@@ -114,18 +115,28 @@ type remoteError struct {
 func (e remoteError) Error() string { return e.words }
 func (e remoteError) Unwrap() error { return e.class }
 
-func (r Result) message() (Message, error) {
-	data, err := json.Marshal(r)
+// ending is the content of the last message.
+type ending struct {
+	Result
+	Advice string `json:"advice,omitempty"` // the part of Detail that suggests a command
+}
+
+func ended(code int, failure error) (Message, error) {
+	data, err := json.Marshal(ending{resultOf(code, failure), advice.Of(failure)})
 	return Message{Ended, data}, err
 }
 
 // ResultIn reads the last message of a stream.
 func ResultIn(m Message) (Result, error) {
-	var result Result
-	if err := json.Unmarshal(m.Data, &result); err != nil {
-		return result, fmt.Errorf("%w: the node did not say how the stream ended: %w", cluster.ErrUnavailable, err)
+	end, err := endingIn(m)
+	return end.Result, err
+}
+
+func endingIn(m Message) (end ending, err error) {
+	if err := json.Unmarshal(m.Data, &end); err != nil {
+		return end, fmt.Errorf("%w: the node did not say how the stream ended: %w", cluster.ErrUnavailable, err)
 	}
-	return result, nil
+	return end, nil
 }
 
 func resizedTo(size cluster.TerminalSize) Message {

@@ -40,7 +40,7 @@ func Serve(ctx context.Context, conn Conn, run func(context.Context, Ends) (exit
 	if errors.Is(err, ErrLeft) { // the output could not be sent
 		return err
 	}
-	last, err := resultOf(code, err).message()
+	last, err := ended(code, err)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web/internal/live"
 	"github.com/ciaocloud/ciao/cluster/web/internal/screen"
+	"github.com/ciaocloud/ciao/internal/advice"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -109,9 +110,7 @@ func (d *terminalData) explain(status screen.Status) {
 	}
 	switch closed := errors.Is(status.Err, screen.ErrClosed); {
 	case d.Console && errors.Is(status.Err, cluster.ErrConflict) && d.Instance.State == cluster.Active:
-		// The rest of the message is about the command line.
-		d.Detail, _, _ = strings.Cut(api.ProblemOf(status.Err).Detail, ";")
-		d.Ending, d.Occupied = "The console is in use", true
+		d.Ending, d.Detail, d.Occupied = "The console is in use", advice.Omit(status.Err), true
 	case status.Err != nil && !closed:
 		d.Ending, d.Detail = "The connection has ended", "Cause: "+api.ProblemOf(status.Err).Detail
 	case d.Console:

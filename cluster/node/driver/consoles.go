@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/advice"
 )
 
 // Consoles records who has which console, for drivers whose consoles serve one user at a time. The
@@ -45,7 +46,8 @@ func (s *Consoles) take(ctx context.Context, id string, seat Seat) (context.Cont
 			return mine, leave, nil
 		}
 		if !seat.Takeover {
-			return nil, nil, fmt.Errorf("%w: %s is using this console; `ciao console --force` takes it over, and `ciao logs --follow` shows its output", cluster.ErrConflict, other.user)
+			busy := fmt.Errorf("%w: %s is using this console", cluster.ErrConflict, other.user)
+			return nil, nil, advice.Add(busy, "`ciao console --force` takes it over, and `ciao logs --follow` shows its output")
 		}
 		other.lose(fmt.Errorf("%w: %s has taken this console over", cluster.ErrConflict, user))
 		select {
