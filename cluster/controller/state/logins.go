@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
@@ -20,8 +22,8 @@ func LoginOf(r store.Reader, i cluster.Instance) (cluster.RegistryLogin, bool) {
 		return cluster.RegistryLogin{}, false
 	}
 	if registry := i.Registry(); registry != "" {
-		for login := range Logins.By(r, ByName, i.Tenant+"/"+registry) {
-			return login, true
+		if found := slices.Collect(Logins.By(r, ByName, i.Tenant+"/"+registry)); len(found) > 0 {
+			return found[0], true
 		}
 	}
 	return cluster.RegistryLogin{}, false

@@ -74,13 +74,8 @@ func NodeHas(r store.Reader, id string, feature cluster.Feature) bool {
 }
 
 func peekNode(r store.Reader, id string) cluster.Node {
-	for n := range Nodes.Backward(r, id+"\x00") {
-		if n.ID == id {
-			return n
-		}
-		break
-	}
-	return cluster.Node{}
+	n, _ := store.GetUnprotected(r, Nodes, id)
+	return n
 }
 
 // NoOtherNode says why an instance, with those that it must share a node with, cannot leave its

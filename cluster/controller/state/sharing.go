@@ -342,14 +342,9 @@ func namesVolumes(spec cluster.WorkloadSpec) bool {
 
 // peek returns a row, or zero if there is none. Unlike Get it neither protects the row nor counts
 // against the operations of a transaction, of which a volume's users could take all.
-func peek[T any](r store.Reader, rows *Owned[T], id string) (none T) {
-	for row := range rows.Backward(r, id+"\x00") {
-		if rows.Meta(row).ID == id {
-			return row
-		}
-		break
-	}
-	return none
+func peek[T any](r store.Reader, rows *Owned[T], id string) T {
+	row, _ := store.GetUnprotected(r, rows.Table, id)
+	return row
 }
 
 // PeekVolume looks a tenant's volume up by name or id, as peek does.

@@ -180,6 +180,15 @@ func NewTable[T any](name string, key func(T) string, indexes ...Index[T]) *Tabl
 	}
 }
 
+// GetUnprotected returns the row with a key, if there is one. Unlike with Get, a transaction
+// neither protects the row nor counts the read as one of its operations.
+func GetUnprotected[T any](r Reader, t *Table[T], key string) (row T, ok bool) {
+	if found := r.scan(t.untyped).get(key); found != nil {
+		return *found.value.(*T), true
+	}
+	return row, false
+}
+
 // values yields copies of the selected rows.
 //
 //go:noinline

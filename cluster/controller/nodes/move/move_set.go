@@ -204,11 +204,8 @@ func (g *closure) addInstance(i cluster.Instance) {
 			}
 		}
 		g.addGroup(i.Spec.Requirements.Together)
-		for s := range state.Services.Backward(g.r, i.Service+"\x00") { // unlike Get, it adds no operation to a transaction
-			if s.ID == i.Service && !s.Deleting && !i.Member.Kept {
-				g.addNamedVolumes(s.Current.Spec) // it may have yet to mount them
-			}
-			break
+		if s, found := store.GetUnprotected(g.r, state.Services.Table, i.Service); found && !s.Deleting && !i.Member.Kept {
+			g.addNamedVolumes(s.Current.Spec) // it may have yet to mount them
 		}
 	})
 }
