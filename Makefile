@@ -9,12 +9,13 @@ DIRTY := $(if $(shell git --no-optional-locks status --porcelain --untracked-fil
 VERSION := $(shell git describe --tags --always 2>/dev/null || echo unversioned)$(DIRTY)
 PROGRAMS := ./cluster/cmd/ciao ./singlevm/cmd/singlevm ./bat/cmd/bat ./ccloudvm/cmd/ccloudvm
 GO := go
-# The same flags wherever there is no race detector, so that every package is compiled once for all of them.
-# The linker would drop the debugging information anyway. The large packages of the API and the front ends mostly wait
-# for the network, and inlining adds up to three quarters to their compile time.
+# Inlining takes about a third of a package's compile time, so only these packages get it. The others mostly wait for I/O.
+INLINED := std golang.org/x/... go.etcd.io/... google.golang.org/protobuf/... $(patsubst %,github.com/%/...,fxamacker klauspost tidwall) \
+  $(addprefix github.com/ciaocloud/ciao/,ssntp cluster $(addprefix cluster/,controller/store controller/reconciler scheduler/... ingress/...))
+# Programs and tests share these flags, so that each package is compiled once. The linker would drop DWARF anyway.
 # LDFLAGS sets the version. Go's own stamp writes to the user's module cache, also in tests that run as root.
-export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -buildvcs=false -gcflags=all=-dwarf=false \
-  $(foreach package,controller/apiserver cli internal/nouns web,'-gcflags=github.com/ciaocloud/ciao/cluster/$(package)=-dwarf=false -l'))
+export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -buildvcs=false \
+  '-gcflags=all=-dwarf=false -l' $(INLINED:%=-gcflags=%=-dwarf=false))
 # Compiler and linker collect less garbage. What they build runs with the defaults.
 QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0

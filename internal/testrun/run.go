@@ -56,8 +56,7 @@ func (r *runner) command(ctx context.Context, j job) *exec.Cmd {
 	case kindRace:
 		// Without GORACE, each program that a test starts would sleep for a second at its end.
 		env = append(env, "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
-		// Inlining the store's generic tables costs more time than it saves in these tests.
-		args = append(args, "-race", "-short", "-p=4", "-gcflags=./...=-dwarf=false -l")
+		args = append(args, "-race", "-short", "-p=4")
 		fallthrough
 	case kindPackage:
 		prefix = sudo + " bin/testmachine --caller"
