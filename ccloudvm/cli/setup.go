@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"fmt"
+
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -18,6 +20,9 @@ func (c *command) setup() *cli.Command {
 		Action: func(run *cli.Context) error {
 			if err := installer.Install(run.Context, packages.ForGuests(arch.Of(guests))); err != nil {
 				return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: err.Error(), Cause: err}
+			}
+			if err := installer.RegisterEmulator(run.Context, arch.Of(guests)); err != nil {
+				fmt.Fprintf(c.streams.Err, "Cannot register qemu-user-static, so use downloaded %s images instead of building them: %v\n", guests, err)
 			}
 			return nil
 		},

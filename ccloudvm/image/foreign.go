@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -14,8 +12,6 @@ import (
 )
 
 // Building for another architecture runs its programs, through qemu-user and binfmt_misc.
-
-const binfmtDir = "/proc/sys/fs/binfmt_misc"
 
 // storedArch is an architecture as images and digests record it: amd64 is left out.
 func storedArch(a arch.Arch) string {
@@ -32,9 +28,9 @@ func emulatorRule(ctx context.Context, a arch.Arch, mode string) (string, error)
 		return "", nil
 	}
 	// With the flag F, the kernel does not look for the emulator inside the chroot.
-	entry, _ := os.ReadFile(filepath.Join(binfmtDir, "qemu-"+a.Uname)) // absent unless registered
-	_, flags, _ := strings.Cut(string(entry), "\nflags:")
-	if strings.HasPrefix(string(entry), "enabled") && strings.Contains(flags, "F") {
+	entry := a.RegisteredEmulator()
+	_, flags, _ := strings.Cut(entry, "\nflags:")
+	if strings.HasPrefix(entry, "enabled") && strings.Contains(flags, "F") {
 		return "", nil
 	}
 	rule, found := a.FindEmulator()
@@ -45,7 +41,11 @@ func emulatorRule(ctx context.Context, a arch.Arch, mode string) (string, error)
 	trial.SysProcAttr = &syscall.SysProcAttr{}
 	emulate(trial, rule)
 	if mode != "root" || trial.Run() != nil {
-		return "", fmt.Errorf("building %s images needs qemu-user-static to be registered with the kernel: run `sudo systemctl restart systemd-binfmt`", a.Name)
+		remedy := a.Setup()
+		if entry != "" { // setup does not replace an entry
+			remedy = "sudo systemctl restart systemd-binfmt"
+		}
+		return "", fmt.Errorf("building %s images needs qemu-user-static to be registered with the kernel: run `%s`", a.Name, remedy)
 	}
 	return rule, nil
 }
@@ -53,7 +53,7 @@ func emulatorRule(ctx context.Context, a arch.Arch, mode string) (string, error)
 // emulate makes root's command run in a user namespace with the same IDs and its own binfmt_misc,
 // so that the machine stays unchanged. That needs Linux 6.7.
 func emulate(cmd *exec.Cmd, rule string) {
-	const script = `mount -t binfmt_misc binfmt_misc ` + binfmtDir + `; grep -m1 '^:' "$0" >` + binfmtDir + `/register; exec "$@"`
+	const script = `mount -t binfmt_misc binfmt_misc ` + arch.BinfmtDir + `; grep -m1 '^:' "$0" >` + arch.BinfmtDir + `/register; exec "$@"`
 	cmd.Args = append([]string{"sh", "-ec", script, rule, cmd.Path}, cmd.Args[1:]...)
 	cmd.Path = "/bin/sh"
 	same, attr := []syscall.SysProcIDMap{{Size: math.MaxInt32}}, cmd.SysProcAttr

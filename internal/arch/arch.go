@@ -181,6 +181,15 @@ func (a Arch) FindEmulator() (string, bool) {
 	return "", false
 }
 
+// BinfmtDir is where the kernel lists the emulators that are registered with it.
+const BinfmtDir = "/proc/sys/fs/binfmt_misc"
+
+// RegisteredEmulator returns the kernel's entry for the architecture's qemu-user, or "".
+func (a Arch) RegisteredEmulator() string {
+	entry, _ := os.ReadFile(BinfmtDir + "/qemu-" + a.Uname) // absent unless registered
+	return string(entry)
+}
+
 // Setup returns the command that installs what ccloudvm needs for guests of the architecture.
 func (a Arch) Setup() string {
 	if a.Native() {

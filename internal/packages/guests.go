@@ -1,6 +1,8 @@
 package packages
 
 import (
+	"context"
+	"os"
 	"slices"
 
 	"github.com/ciaocloud/ciao/internal/arch"
@@ -17,6 +19,25 @@ func ForGuests(a arch.Arch) []Need {
 		Name: "qemu-user-static", Why: "builds images for " + a.Name, For: Machines, Optional: true,
 		has: func() bool { _, found := a.FindEmulator(); return found },
 	}.names("qemu-user-static qemu-user-binfmt", "qemu-user-static", "qemu-user-static-binfmt"))
+}
+
+// RegisterEmulator registers the installed qemu-user of a foreign architecture with the kernel,
+// until the next reboot. Its package does that only where systemd runs.
+func (i Installer) RegisterEmulator(ctx context.Context, a arch.Arch) error {
+	const register = arch.BinfmtDir + "/register"
+	rule, found := a.FindEmulator()
+	if a.Native() || !found {
+		return nil
+	}
+	if _, err := os.Stat(register); err != nil {
+		if err := i.AsRoot(ctx, []string{"mount", "-t", "binfmt_misc", "binfmt_misc", arch.BinfmtDir}); err != nil {
+			return err
+		}
+	}
+	if a.RegisteredEmulator() != "" {
+		return nil
+	}
+	return i.AsRoot(ctx, []string{"sed", "-n", "/^:/w" + register, rule})
 }
 
 func qemu(a arch.Arch) Need {
