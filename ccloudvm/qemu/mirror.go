@@ -26,7 +26,7 @@ type Mirror struct {
 	Done, Total int64 // bytes; Total grows with the guest's writes
 	Ready       bool  // it has caught up once
 	Ended       bool
-	Err         error // why it ended; unset after [Monitor.FinishMirror]
+	Err         error // why it failed; unset after [Monitor.FinishMirror]
 }
 
 // Started reports whether the mirror has finished its initial scan of the disk.
@@ -69,7 +69,8 @@ func (m *Monitor) RunMirror(ctx context.Context, disk string, blocking bool) err
 	id := mirrorPrefix + disk
 	job := map[string]any{"job-id": id, "device": source, "target": id, "sync": "full", "buf-size": mirrorBuffer, "auto-dismiss": false}
 	if blocking {
-		job["copy-mode"] = "write-blocking"
+		// After an error, the job must not end by itself while the guest writes; see DropMirrors.
+		job["copy-mode"], job["on-source-error"], job["on-target-error"] = "write-blocking", "stop", "stop"
 	}
 	return m.Execute(ctx, "blockdev-mirror", job, nil)
 }
@@ -77,11 +78,13 @@ func (m *Monitor) RunMirror(ctx context.Context, disk string, blocking bool) err
 // Mirrors lists the machine's mirrors, including finished ones.
 func (m *Monitor) Mirrors(ctx context.Context) ([]Mirror, error) {
 	var jobs []struct {
-		ID, Status, Error string
-		Done              int64 `json:"current-progress"`
-		Total             int64 `json:"total-progress"`
+		Status, Error string
+		ID            string `json:"device"`
+		IO            string `json:"io-status"`
+		Done          int64  `json:"offset"`
+		Total         int64  `json:"len"`
 	}
-	if err := m.Execute(ctx, "query-jobs", nil, &jobs); err != nil {
+	if err := m.Execute(ctx, "query-block-jobs", nil, &jobs); err != nil {
 		return nil, err
 	}
 	var mirrors []Mirror
@@ -91,10 +94,13 @@ func (m *Monitor) Mirrors(ctx context.Context) ([]Mirror, error) {
 			continue
 		}
 		mirror := Mirror{Disk: disk, Done: job.Done, Total: job.Total, Ready: job.Status == "ready", Ended: job.Status == "concluded"}
-		if job.Error == "No space left on device" { // QMP reports only the strerror(3) text
+		switch {
+		case job.IO == "nospace", job.Error == "No space left on device": // only the strerror(3) text
 			mirror.Err = syscall.ENOSPC
-		} else if job.Error != "" {
+		case job.Error != "":
 			mirror.Err = errors.New(job.Error)
+		case job.IO == "failed":
+			mirror.Err = syscall.EIO
 		}
 		mirrors = append(mirrors, mirror)
 	}
@@ -131,6 +137,9 @@ func (m *Monitor) AwaitMirrors(ctx context.Context, done func([]Mirror) (bool, e
 
 // DropMirrors cancels all mirrors, whoever started them, and removes their jobs, block nodes and
 // files. Older QEMU versions close the files only while the guest runs.
+//
+// Pause the guest first if a blocking mirror has not ended. Otherwise QEMU may crash, because it
+// frees a bitmap that the guest's unfinished writes still use.
 func (m *Monitor) DropMirrors(ctx context.Context) error {
 	err := m.AwaitMirrors(ctx, func(mirrors []Mirror) (bool, error) {
 		for _, mirror := range mirrors {

@@ -64,6 +64,11 @@ func (d *Driver) allowStreams(c carrier, accelerator qemu.Accelerator, described
 }
 
 func (c *copier) startMirrors(ctx context.Context) error {
+	if c.blocking {
+		if err := os.WriteFile(c.carrier.File(blockingFile), nil, 0o600); err != nil {
+			return err
+		}
+	}
 	start := func(ctx context.Context, monitor *qemu.Monitor) error {
 		for _, one := range c.mirrored {
 			if err := c.startMirror(ctx, monitor, one); err != nil {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -220,6 +221,39 @@ func TestFailedCopiesLeaveNothing(t *testing.T) {
 	if _, err := c.CopyDisks(t.Context(), c.instance.ID, c.copies); !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "stopped during the copy") {
 		t.Errorf("a machine that ends midway: %v", err)
 	}
+}
+
+// QEMU uses freed memory if a blocking mirror ends during a write of the guest. It crashes too
+// rarely for a test, so this one checks the order of its events.
+func TestBlockingMirrorsEndInAPause(t *testing.T) {
+	require.Slow(t)
+	directory, _ := require.Disk(t, 300<<20)
+	c := newCounter(t, directory, nil)
+	small, _ := require.Disk(t, 4<<20)
+	last := c.advances(t, 0)
+	slowed := copier{driver: c.Driver, carrier: c.carrier(c.instance.ID), blocking: true}
+	slowed.Disks = slices.Clone(c.copies.Disks)
+	slowed.Disks[1].To = filepath.Join(small, "copy") // this mirror fails, and the other is cancelled
+	monitor, err := c.greet(t.Context(), slowed.carrier)
+	require.NoError(t, err)
+	if err := slowed.run(t.Context()); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("got %v, want a full disk", err)
+	}
+	require.NoError(t, errors.Join(expect(t.Context(), monitor, qemu.Running), monitor.Close()))
+	paused, aborted := false, 0
+	for event := range monitor.Events() {
+		switch e, _ := event.(qemu.Other); {
+		case e.Name == "STOP", e.Name == "RESUME":
+			paused = e.Name == "STOP"
+		case e.Data["status"] == "aborting" && paused:
+			aborted++
+		}
+	}
+	if aborted != 2 {
+		t.Errorf("%d of 2 mirrors ended in a pause", aborted)
+	}
+	c.untouched(t)
+	c.advances(t, last)
 }
 
 func TestMonitorLeavesThePauseAlone(t *testing.T) {

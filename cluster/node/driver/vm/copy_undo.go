@@ -36,6 +36,9 @@ const (
 	recordEvery = 20 * time.Millisecond
 )
 
+// blockingFile exists while the guest's writes may wait for mirrors.
+const blockingFile = copyFile + ".blocking"
+
 func (r copyRecord) set(stage copyStage) error { return r.Truncate(int64(stage)) }
 
 func (c carrier) copyStage() copyStage {
@@ -135,8 +138,34 @@ func (d *Driver) resume(ctx context.Context, c carrier, record copyRecord) error
 
 func (d *Driver) dropMirrors(ctx context.Context, c carrier) error {
 	return d.undo(ctx, c, func(ctx context.Context) error {
-		return c.talk(ctx, func(monitor *qemu.Monitor) error { return monitor.DropMirrors(ctx) })
+		return c.talk(ctx, func(monitor *qemu.Monitor) error {
+			if c.Has(blockingFile) {
+				if err := cancelBlocking(ctx, monitor); err != nil {
+					return err
+				}
+			}
+			if err := monitor.DropMirrors(ctx); err != nil { // it closes files only while the guest runs
+				return err
+			}
+			return os.RemoveAll(c.File(blockingFile))
+		})
 	})
+}
+
+// cancelBlocking pauses a running guest while it cancels unfinished mirrors, as
+// [qemu.Monitor.DropMirrors] requires for blocking ones.
+func cancelBlocking(ctx context.Context, monitor *qemu.Monitor) error {
+	mirrors, err := monitor.Mirrors(ctx)
+	if err != nil || all(mirrors, func(mirror qemu.Mirror) bool { return mirror.Ended }) {
+		return err
+	}
+	if status, err := monitor.Status(ctx); status != qemu.Running {
+		return err
+	}
+	if err = monitor.Pause(ctx); err == nil {
+		err = monitor.DropMirrors(ctx)
+	}
+	return errors.Join(err, monitor.Continue(ctx))
 }
 
 // undo runs a cleanup step, and ignores its error if QEMU has exited.

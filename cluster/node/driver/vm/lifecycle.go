@@ -105,7 +105,7 @@ func (c carrier) release(ctx context.Context, confirm func(context.Context) erro
 
 func (d *Driver) spawn(ctx context.Context, c carrier, described description, accelerator qemu.Accelerator, turn *shim.Turn, adjust func(*qemu.Machine)) error {
 	d.processors.Delete(c.ID)
-	for _, ofLastRun := range []string{string(qemu.InternalError), string(qemu.Panicked), string(qemu.PreStart), copyFile} {
+	for _, ofLastRun := range []string{string(qemu.InternalError), string(qemu.Panicked), string(qemu.PreStart), copyFile, blockingFile} {
 		if err := os.RemoveAll(c.File(ofLastRun)); err != nil {
 			return err
 		}
