@@ -58,14 +58,18 @@ func (d *Driver) blueprint(ctx context.Context, c carrier, described description
 
 // hardware describes a running machine. It reads the CPU once for each QEMU process.
 func (d *Driver) hardware(ctx context.Context, id string, monitor *qemu.Monitor) (qemu.Hardware, error) {
-	// A read from a QEMU that has been replaced fills an entry that is no longer in the map.
-	entry, _ := d.processors.LoadOrStore(id, new(atomic.Pointer[qemu.Processor]))
-	known := entry.(*atomic.Pointer[qemu.Processor])
+	known := d.processorOf(id)
 	h, err := monitor.HardwareWith(ctx, known.Load())
 	if err == nil {
 		known.Store(h.Processor)
 	}
 	return h, err
+}
+
+// processorOf returns the cached CPU of an instance's current QEMU. A new QEMU gets a new entry.
+func (d *Driver) processorOf(id string) *atomic.Pointer[qemu.Processor] {
+	entry, _ := d.processors.LoadOrStore(id, new(atomic.Pointer[qemu.Processor]))
+	return entry.(*atomic.Pointer[qemu.Processor])
 }
 
 func parseBlueprint(encoded json.RawMessage) (b blueprint, err error) {

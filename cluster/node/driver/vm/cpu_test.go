@@ -151,6 +151,11 @@ func TestLiveMoveWithoutPinning(t *testing.T) {
 	require.Slow(t)
 	from, to := newBench(t).withOlderCPU(t), newBench(t).withModel(t, "Conroe")
 	instance := from.bootCPUID(t)
+	for range 4 { // a CPU that the target has verified before must not hide a different one
+		j := newJourney(t, from, to, instance, true)
+		j.succeeds(t)
+		instance, from, to = j.commit(t), to, from
+	}
 	for words, change := range map[string][2]string{
 		"upgrade ciao on the target":   {`"pins_cpu"`, `"whatever"`},
 		"phys-bits (40 instead of 46)": {`"phys-bits":"40"`, `"phys-bits":"46"`},

@@ -44,7 +44,8 @@ type immigrant struct {
 	serving bool
 
 	carrier  carrier
-	admitted bool // the carrier belongs to this call
+	host     qemu.Host // what the guest's QEMU offers
+	admitted bool      // the carrier belongs to this call
 }
 
 func (m *immigrant) run(ctx context.Context) (err error) {

@@ -93,8 +93,19 @@ func (m *immigrant) admit(ctx context.Context, r request) error {
 	return m.verify(ctx, b)
 }
 
-// verify refuses a new QEMU in which the guest would see other hardware.
+// verifiedCPU is the CPU that a receiving QEMU was found to have, with all that determines it.
+type verifiedCPU struct {
+	inputs []any
+	cpu    *qemu.Processor
+}
+
+// verify refuses a new QEMU in which the guest would see other hardware. Reading the CPU is slow,
+// so a series of equal guests, as in an evacuation, has it read only once.
 func (m *immigrant) verify(ctx context.Context, b blueprint) error {
+	inputs := []any{m.monitor.Version, m.host, b.Type, b.VCPUs, b.Processor}
+	if last := m.driver.verified.Load(); last != nil && reflect.DeepEqual(last.inputs, inputs) {
+		m.driver.processorOf(m.carrier.ID).Store(last.cpu)
+	}
 	made, err := m.driver.hardware(ctx, m.carrier.ID, m.monitor)
 	switch {
 	case err != nil:
@@ -107,6 +118,7 @@ func (m *immigrant) verify(ctx context.Context, b blueprint) error {
 	if changed := b.Processor.Differences(*made.Processor); len(changed) > 0 {
 		return unequalCPU(m.driver.arch, "its CPU on the target would differ in %s", firstFew(changed))
 	}
+	m.driver.verified.Store(&verifiedCPU{inputs, made.Processor})
 	return nil
 }
 
@@ -152,6 +164,7 @@ func (m *immigrant) spawn(ctx context.Context, described description, b blueprin
 	if err := d.canContinue(b)(offered); err != nil {
 		return err
 	}
+	m.host = offered.Host
 	turn, err := c.Take(ctx)
 	if err != nil || turn == nil {
 		return cmp.Or(err, fmt.Errorf("%w: the instance is running on the target", cluster.ErrConflict))

@@ -57,7 +57,8 @@ type Driver struct {
 	problems sync.Map // what keeps running machines from working, by instance
 	starting sync.Map // the instances whose start is in progress
 
-	processors sync.Map // by instance; see hardware
+	processors sync.Map                    // by instance; see hardware
+	verified   atomic.Pointer[verifiedCPU] // of the last guest that arrived
 
 	trial       sync.Mutex
 	accelerator qemu.Accelerator // after it was chosen
