@@ -157,8 +157,9 @@ func TestRouted(t *testing.T) {
 func TestSlowResponseReplacesAnEarlierReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reasons []string
+		checks := 0
 		UntilAnswered(t.Context(), func(context.Context) Result {
-			if len(reasons) == 0 {
+			if checks++; checks == 1 {
 				return failure("refused")
 			}
 			time.Sleep(2 * slowResponse)
