@@ -9,21 +9,22 @@ DIRTY := $(if $(shell git --no-optional-locks status --porcelain --untracked-fil
 VERSION := $(shell git describe --tags --always 2>/dev/null || echo unversioned)$(DIRTY)
 PROGRAMS := ./cluster/cmd/ciao ./singlevm/cmd/singlevm ./bat/cmd/bat ./ccloudvm/cmd/ccloudvm
 GO := go
-# Inlining takes about a third of a package's compile time, so only these packages get it. The others mostly wait for I/O.
-INLINED := std golang.org/x/... go.etcd.io/... google.golang.org/protobuf/... $(patsubst %,github.com/%/...,fxamacker klauspost tidwall) \
-  $(addprefix github.com/ciaocloud/ciao/,ssntp cluster $(addprefix cluster/,controller/store controller/reconciler scheduler/... ingress/...))
+# Inlining takes about a third of a package's compile time. Most of ciao's packages wait for I/O, so only these get it.
+# Keep the patterns relative: go compiles any other pattern again for each package, which takes seconds.
+INLINED := ./ssntp ./cluster $(addprefix ./cluster/,controller/store controller/reconciler scheduler/... ingress/...)
 # Programs and tests share these flags, so that each package is compiled once. The linker would drop DWARF anyway.
 # LDFLAGS sets the version. Go's own stamp writes to the user's module cache, also in tests that run as root.
 export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -buildvcs=false \
-  '-gcflags=all=-dwarf=false -l' $(INLINED:%=-gcflags=%=-dwarf=false))
+  -gcflags=all=-dwarf=false '-gcflags=work=-dwarf=false -l' $(INLINED:%=-gcflags=%=-dwarf=false))
 # Compiler and linker collect less garbage. What they build runs with the defaults.
 QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0
 LDFLAGS := -s -w -X main.version=$(VERSION)
+quote = '$(subst ','\'',$(1))'
 ifneq ($(shell id -u),0)
 # Runs a command as root in this environment. All variables are named, because sudo-rs, which newer Ubuntus have, ignores -E.
 KEPT := $(shell compgen -e | grep -v -e ^SUDO_ -e '^CCLOUDVM_CACHE$$' | paste -sd,),GOFLAGS,GORACE,CGO_ENABLED,REQUIRE,TIER,CIAO_TEST_ENGINE,CIAO_TEST_RESTIC
-SUDO_KEEP := sudo --preserve-env=$(KEPT) env 'PATH=$(PATH):/usr/sbin:/sbin' 'HOME=$(HOME)'
+SUDO_KEEP := sudo --preserve-env=$(KEPT) env $(call quote,PATH=$(PATH):/usr/sbin:/sbin) $(call quote,HOME=$(HOME))
 # Gives root its own home and caches, so that it writes nothing into the user's.
 ROOT_HOME := env $(addprefix -u ,XDG_CACHE_HOME XDG_CONFIG_HOME XDG_DATA_HOME XDG_STATE_HOME XDG_RUNTIME_DIR DOCKER_CONFIG GOCACHE GOPATH) \
   USER=root LOGNAME=root HOME=$(wildcard ~root) 'GOMODCACHE=$(shell $(GO) env GOMODCACHE 2>/dev/null)'

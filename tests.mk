@@ -34,7 +34,6 @@ record-release: ## Add the commands, routes and Go names of this commit to what 
 # Tests declare their tier (fast, push, slow or release), and internal/testrun runs them.
 PKG ?= ./...
 KIND ?= package,race,browser,machine,guest
-quote = '$(subst ','\'',$(1))'
 TESTRUN = trap $(RECLAIM) EXIT; SUDO=$(call quote,$(SUDO_KEEP)) ROOT_HOME=$(call quote,$(ROOT_HOME)) \
   bin/testrun -tier $(TIER) -kind $(KIND) -run $(call quote,$(value RUN)) \
   $(if $(SHARD),-shard $(SHARD)) $(if $(MINUTES),-minutes $(MINUTES)) $(if $(SLOTS),-slots $(SLOTS)) $(if $(AS_ROOT),-as-root)
