@@ -48,6 +48,12 @@ func main() {
 	flag.BoolVar(&o.asRoot, "as-root", false, "if the caller is root, run ccloudvm's guest tests as root too")
 	flag.Parse()
 	o.packages = flag.Args()
+	for i, pattern := range o.packages { // accept the names that the results show
+		top, _, _ := strings.Cut(pattern, "/")
+		if info, err := os.Stat(top); err == nil && info.IsDir() && !strings.HasPrefix(top, ".") {
+			o.packages[i] = "./" + pattern
+		}
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	if err := run(ctx, &o); err != nil {
