@@ -235,6 +235,9 @@ func (b *builtin) start(ctx context.Context) error {
 		case err := <-ended:
 			return fmt.Errorf("the supervisor ended at once (%w); %s says why", err, b.config.LogFile("supervisor"))
 		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.Canceled) {
+				return ctx.Err()
+			}
 			return fmt.Errorf("the supervisor does not answer; %s says why", b.config.LogFile("supervisor"))
 		case <-time.After(poll):
 		}

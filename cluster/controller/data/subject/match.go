@@ -103,7 +103,7 @@ func (t Target) match(c Copy) (cluster.Restore, error) {
 	case len(m.restore.Parts) > 0:
 		return m.restore, nil
 	case len(m.restore.Warnings) > 0:
-		return m.restore, state.Conflictf("%s holds none of the data of %s: %s", c.Title, t.title(), m.restore.Warnings[0])
+		return m.restore, state.Conflictf("%s would restore nothing of %s: %s", c.Title, t.title(), m.restore.Warnings[0])
 	}
 	return m.restore, state.Conflictf("%s holds none of the data of %s", c.Title, t.title())
 }
