@@ -1,13 +1,43 @@
 # `ccloudvm up` creates or starts this directory's VM, and `ccloudvm down` stops it.
 version: 1
-inherits: {{.Inherits}}
-# packages: [make]
-# vm: {cpus: 2, mem_mib: 4096}
+inherits: dev
+{{- if .Tools}}
+tools:
+{{- range .Tools}}
+  {{printf "%-20s" (printf "%s: %q" .Name .Version)}}  # {{.Source}}
+{{- end}}
+{{- else}}
+# tools: {node: "24"}
+{{- end}}
+{{- if .Packages}}
+packages: [{{.Packages}}]
+{{- end}}
+vm:
+  # The size follows the host's, unless you set cpus and mem_mib here.
+  mounts: [{path: ., virtiofs: true}]
 project:
-  # Directories that stay on the guest's disk, which is much faster than the mount.
+  localhost: true
+{{- if .GuestOnly}}
+  # Directories that stay on the guest's own, faster disk.
   guest_only: [{{.GuestOnly}}]
-  # Commands that run in this directory of the guest at every `up`. End a server's with &.
-  up: [{{.Up}}]
+{{- end}}
 {{- if .DevContainer}}
-# ccloudvm does not read devcontainer.json. This VM has the Docker Engine that dev container tools need.
+  devcontainer: {{.DevContainer}}
+{{- else}}
+  # Commands that run in the guest at every `up`. A final & marks a server.
+  up:
+{{- range .Up}}
+{{- if .LeftOut}}
+  # - {{.Text}}  # {{.LeftOut}}
+{{- else}}
+  - {{.Text}}
+{{- end}}
+{{- end}}
+{{- if not .HasServer}}
+  # No server was found. Add yours like this:
+  # - python3 -m http.server 8000 &
+{{- end}}
+{{- end}}
+{{- range .Comments}}
+# {{.}}
 {{- end}}

@@ -1,0 +1,110 @@
+// Package detect derives a project file from the files of a repository.
+//
+// It runs nothing, and reads a bounded part of the file system that it is given. The repository is
+// not trusted: its names and versions reach the file only if they match a strict pattern, and any
+// other text only as a sanitized comment. docs/use/vm-detection.md describes the rules.
+package detect
+
+import (
+	"io/fs"
+	"slices"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+)
+
+// Options adjust detection.
+type Options struct {
+	// DevContainer selects the repository's dev container instead of its languages.
+	DevContainer bool
+	// GuestOnly lists the directories that the project's VM already keeps on its disk. A Compose
+	// bind directory among them stays guest_only even if the host's is no longer empty.
+	GuestOnly []string
+}
+
+// Result is a detected project.
+type Result struct {
+	File  string   // the text of ccloudvm.yaml
+	Notes []string // what the user must know, one sentence each
+	Found bool     // the top directory has a manifest, manage.py or a Compose file
+}
+
+// A language is detected in each directory that has one of its manifests.
+type language struct {
+	manifests []string // patterns of file names
+	detect    func(d *detector, dir string)
+}
+
+var languages = []language{
+	{[]string{"package.json"}, (*detector).node},
+	{[]string{"pyproject.toml", "requirements.txt", "setup.py", "Pipfile", "manage.py"}, (*detector).python},
+	{[]string{"go.mod", "go.work"}, (*detector).golang},
+	{[]string{"Cargo.toml"}, (*detector).rust},
+	{[]string{"Gemfile"}, (*detector).ruby},
+	{[]string{"composer.json"}, (*detector).php},
+	{[]string{"pom.xml", "build.gradle", "build.gradle.kts", "gradlew"}, (*detector).java},
+	{[]string{"global.json", "*.csproj", "*.fsproj"}, (*detector).dotnet},
+	{[]string{"mix.exs"}, (*detector).elixir},
+	{[]string{"deno.json", "deno.jsonc"}, func(d *detector, _ string) { d.need("deno") }},
+	{[]string{"CMakeLists.txt"}, func(d *detector, _ string) { d.addPackages("cmake") }},
+}
+
+// A detector reads one repository, and fills in its plan.
+type detector struct {
+	plan
+	files    fs.FS
+	options  Options
+	listings map[string][]fs.DirEntry
+	unread   int             // how many more bytes may be read
+	projects []string        // the directories with a manifest, parents first
+	members  map[string]bool // the manifests that a workspace's root installs
+}
+
+// Project detects the project in files. Problems with the repository's files become notes. It fails
+// only if the requested dev container is missing, or if the file's template is broken.
+func Project(files fs.FS, o Options) (Result, error) {
+	d := &detector{files: files, options: o, unread: maxTotalSize,
+		listings: map[string][]fs.DirEntry{}, members: map[string]bool{}}
+	d.findProjects()
+	found := slices.Contains(d.projects, ".") || d.first(".", slices.Concat(composeFiles, composeDevFiles, miseFiles)...) != ""
+	container := d.findDevContainer()
+	switch {
+	case !o.DevContainer:
+		d.detect()
+		if container != "" {
+			d.note("This repository has a dev container; to use it instead, run `ccloudvm init --devcontainer`.")
+		}
+	case container == "":
+		return Result{}, &ccloudvm.Error{Class: ccloudvm.ErrInvalid,
+			Text: "this directory has no .devcontainer/devcontainer.json: add one, or run `ccloudvm init` without --devcontainer"}
+	default:
+		d.devContainer = container
+		d.addPackages(dockerPackages...)
+		d.need("node")
+		d.need(devContainerCLI)
+	}
+	file, err := d.render()
+	return Result{File: file, Notes: d.notes, Found: found}, err
+}
+
+func (d *detector) detect() {
+	hasDevTask, miseProblem := d.mise()
+	for _, dir := range d.projects {
+		for _, l := range languages {
+			if d.first(dir, l.manifests...) != "" {
+				l.detect(d, dir)
+			}
+		}
+	}
+	d.leaveOutSideProjects()
+	d.devScript(hasDevTask)
+	d.leaveOut(miseProblem, func(command) bool { return true })
+	d.compose()
+}
+
+func (d *detector) findDevContainer() string {
+	names := []string{".devcontainer/devcontainer.json", ".devcontainer.json"}
+	for _, dir := range d.subdirectories(".devcontainer") {
+		names = append(names, dir+"/devcontainer.json")
+	}
+	return d.first(".", names...)
+}

@@ -1,0 +1,178 @@
+package detect
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/mod/modfile"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
+)
+
+// libraries maps dependencies of Python, Ruby, Rust and PHP to the Debian packages that they need.
+var libraries = map[string]string{
+	"psycopg": "libpq-dev", "psycopg2": "libpq-dev", "pg": "libpq-dev", "pq-sys": "libpq-dev",
+	"mysqlclient": "default-libmysqlclient-dev", "mysql2": "default-libmysqlclient-dev",
+	"python-ldap": "libldap-dev libsasl2-dev", "django-auth-ldap": "libldap-dev libsasl2-dev",
+	"python-magic": "libmagic-dev", "ruby-vips": "libvips42t64", "idn-ruby": "libidn-dev",
+	"charlock_holmes": "libicu-dev", "libsqlite3-sys": "libsqlite3-dev",
+	"ext-bcmath": "php-bcmath", "ext-gd": "php-gd", "ext-gmp": "php-gmp", "ext-imagick": "php-imagick",
+	"ext-ldap": "php-ldap", "ext-mysqli": "php-mysql", "ext-pdo_mysql": "php-mysql",
+	"ext-pdo_pgsql": "php-pgsql", "ext-redis": "php-redis", "ext-soap": "php-soap",
+}
+
+var (
+	dependencyName = lazyregexp.New(`[\w-]+`)
+	gemfileRuby    = lazyregexp.New(`(?m)^\s*ruby[ (]+((?:["'][\d<>=~][^"'#]*["'][, ]*)+)`)
+	javaRelease    = lazyregexp.New(`(?:<(?:java\.version|maven\.compiler\.(?:release|source)|release)>|JavaVersion\.VERSION_)(\d\d)\b`)
+	javaToolchain  = lazyregexp.New(`(?:JavaLanguageVersion\.of|jvmToolchain)\((\d\d?)\)`)
+	dotnetTarget   = lazyregexp.New(`<TargetFrameworks?>net(\d+)\.`)
+	dotnetSDK      = lazyregexp.New(`"version"\s*:\s*"(\d+)\.`)
+	mixElixir      = lazyregexp.New(`\belixir: "([~>=\d. ]+)"`)
+)
+
+// nativeLibraries adds the packages for the dependencies that some files mention.
+func (d *detector) nativeLibraries(dir string, files ...string) {
+	for _, file := range files {
+		for _, line := range contentLines(d.text(dir, file)) {
+			for _, name := range dependencyName.FindAllString(line, -1) {
+				d.addPackages(strings.Fields(libraries[name])...)
+			}
+		}
+	}
+}
+
+func (d *detector) golang(dir string) {
+	d.need("go")
+	file := d.first(dir, "go.work", "go.mod")
+	d.parse(file, func(text string) error {
+		module, err := modfile.ParseLax(path.Base(file), []byte(text), nil)
+		if err == nil && module.Go != nil { // Go itself fetches a newer toolchain if it needs one
+			d.require("go", ">="+versionNumber.FindString(module.Go.Version), file)
+		}
+		return err
+	})
+}
+
+func (d *detector) rust(dir string) {
+	if dir != "." && d.first(".", "Cargo.toml") != "" {
+		return
+	}
+	file := cmp.Or(d.first(dir, "rust-toolchain", "rust-toolchain.toml"), d.first(".", "rust-toolchain", "rust-toolchain.toml"))
+	var config struct{ Toolchain struct{ Channel string } }
+	if path.Ext(file) == ".toml" || strings.Contains(d.text(".", file), "[toolchain]") {
+		d.parse(file, asTOML(&config))
+	} else {
+		d.versionFiles("rust", dir, "rust-toolchain")
+	}
+	d.require("rust", config.Toolchain.Channel, file)
+
+	file = path.Join(dir, "Cargo.toml")
+	var manifest struct{ Package, Workspace any }
+	d.parse(file, asTOML(&manifest))
+	if oldest := cmp.Or(shortForm(manifest.Package, "rust-version"), shortForm(field(manifest.Workspace, "package"), "rust-version")); oldest != "" {
+		d.require("rust", ">="+oldest, file)
+	}
+	d.nativeLibraries(dir, "Cargo.lock")
+	if target := path.Join(dir, "target"); d.isEmpty(target) || d.first(target, "CACHEDIR.TAG", ".rustc_info.json") != "" {
+		d.keepInGuest(target)
+	}
+}
+
+func (d *detector) ruby(dir string) {
+	d.versionFiles("ruby", dir, ".ruby-version")
+	versions := strings.NewReplacer(`"`, "", `'`, "").Replace(submatch(gemfileRuby, d.text(dir, "Gemfile")))
+	d.require("ruby", strings.Trim(versions, ", "), path.Join(dir, "Gemfile"))
+	d.addPackages("libffi-dev", "libyaml-dev", "zlib1g-dev")
+	d.nativeLibraries(dir, "Gemfile", "Gemfile.lock")
+	var problem string
+	if d.first(dir, "Gemfile.lock") == "" {
+		problem = "needs Gemfile.lock, which `bundle install` creates"
+	}
+	d.add(installing, dir, "BUNDLE_FROZEN=true bundle install", problem)
+	if d.first(dir, "config/application.rb") != "" {
+		d.add(preparing, dir, "bundle exec rails db:prepare", "changes the configured database")
+		d.add(serving, dir, "bundle exec rails server &", problem)
+	}
+}
+
+func (d *detector) php(dir string) {
+	if dir != "." && d.first(".", "composer.json") != "" {
+		return
+	}
+	file := path.Join(dir, "composer.json")
+	var manifest struct{ Require map[string]string }
+	problem := d.parse(file, asJSON(&manifest))
+	d.addPackages("composer", "php-cli", "php-curl", "php-intl", "php-mbstring", "php-sqlite3", "php-xml", "php-zip")
+	d.nativeLibraries(dir, "composer.json", "composer.lock")
+	versions := parseRange(strings.ReplaceAll(manifest.Require["php"], "~", "~>")) // Composer's ~ is Bundler's ~>
+	switch {
+	case !requirement{versions: versions}.accepts(debianPHP):
+		d.note("%s asks for PHP %s, but Debian has %s; add php to `tools` in ccloudvm.yaml.", file, manifest.Require["php"], debianPHP)
+		problem = "needs another PHP"
+	case d.first(dir, "composer.lock") == "":
+		problem = cmp.Or(problem, "needs composer.lock, which `composer install` creates")
+	}
+	if vendor := path.Join(dir, "vendor"); d.isEmpty(vendor) || slices.Contains(d.options.GuestOnly, vendor) {
+		d.keepInGuest(vendor)
+	}
+	d.add(installing, dir, "composer install --no-interaction", problem)
+	if d.first(dir, "artisan") != "" {
+		d.add(serving, dir, "php artisan serve &", cmp.Or(problem, d.needEnvFile("Laravel", path.Join(dir, ".env"))))
+	} else if d.first(dir, "public/index.php") != "" {
+		d.add(serving, dir, "php -S localhost:8000 -t public &", problem)
+	}
+}
+
+func (d *detector) java(dir string) {
+	builds := []string{"pom.xml", "build.gradle.kts", "build.gradle", "gradlew"}
+	if dir != "." && d.first(".", builds...) != "" {
+		return
+	}
+	file := d.first(dir, builds...)
+	text := d.text(".", file)
+	// A Gradle toolchain needs exactly its release. Otherwise, a newer JDK works too.
+	oldest, _ := strconv.Atoi(submatch(javaRelease, text))
+	switch release := cmp.Or(submatch(javaToolchain, text), strconv.Itoa(max(21, oldest))); {
+	case slices.ContainsFunc(d.requirements, func(r requirement) bool { return r.tool == "java" }):
+	case release == "21" || release == "25":
+		d.addPackages("openjdk-" + release + "-jdk-headless")
+	default:
+		d.require("java", "temurin-"+release, file)
+	}
+	var start string
+	switch {
+	case d.first(dir, "mvnw") != "":
+		start = "sh mvnw spring-boot:run &"
+	case d.first(dir, "gradlew") != "":
+		start = "sh gradlew bootRun &"
+	case path.Base(file) == "pom.xml":
+		d.addPackages("maven")
+		start = "mvn spring-boot:run &"
+	default:
+		d.comment("%s has no Gradle wrapper; add gradle to `tools`.", file)
+		return
+	}
+	if strings.Contains(text, "org.springframework.boot") && d.isDir(path.Join(dir, "src/main")) {
+		d.add(serving, dir, start, "")
+	}
+}
+
+func (d *detector) dotnet(dir string) {
+	for _, file := range []string{"global.json", d.first(dir, "global.json", "*.csproj", "*.fsproj")} {
+		text := d.text(".", file)
+		if release := cmp.Or(submatch(dotnetSDK, text), submatch(dotnetTarget, text)); release != "" || strings.HasSuffix(file, "proj") {
+			d.require("dotnet", release, file)
+			d.addPackages("libicu-dev")
+			return
+		}
+	}
+}
+
+func (d *detector) elixir(dir string) {
+	d.need("erlang")
+	d.require("elixir", submatch(mixElixir, d.text(dir, "mix.exs")), path.Join(dir, "mix.exs"))
+}

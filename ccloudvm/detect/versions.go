@@ -1,0 +1,194 @@
+package detect
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/Masterminds/semver/v3"
+
+	"github.com/ciaocloud/ciao/internal/clip"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
+)
+
+const (
+	debianPython    = "3.13"
+	debianPHP       = "8.4"
+	devContainerCLI = "npm:@devcontainers/cli"
+)
+
+// releases lists the languages and package managers, each with its preferred release first.
+var releases = map[string][]string{
+	"node":          {"24", "26", "22", "20", "18", "16"},
+	"npm":           {"11", "10"},
+	"pnpm":          {"10", "11", "12", "9", "8", "7"},
+	"yarn":          {"1.22.22", "4", "3"},
+	"bun":           {"1"},
+	"deno":          {"2"},
+	"python":        {debianPython, "3.14", "3.12", "3.11", "3.10", "3.9"},
+	"uv":            {"latest"},
+	"go":            {"1.26", "1.27"},
+	"rust":          {"stable"},
+	"ruby":          {"3.4", "4.0", "3.3", "3.2"},
+	"java":          {"21"},
+	"dotnet":        {"10"},
+	"erlang":        {"27"},
+	"elixir":        {"1.18", "1.19"},
+	devContainerCLI: {"0.93.0"},
+}
+
+var nodeCodeNames = map[string]string{
+	"lts/carbon": "8", "lts/dubnium": "10", "lts/erbium": "12", "lts/fermium": "14", "lts/gallium": "16",
+	"lts/hydrogen": "18", "lts/iron": "20", "lts/jod": "22", "lts/krypton": "24", "lts/lithium": "26",
+}
+
+var (
+	// anyVersion matches the ways to ask for a current release.
+	anyVersion = lazyregexp.New(`^(|\*|lts|lts/\*|latest|stable|current|node|system|default)$`)
+	// pinnedVersion matches a release, a prefix of releases, or a named build.
+	pinnedVersion = lazyregexp.New(`^(\d+(\.\d+){0,3}([-+a-w][\w.+-]{0,30})?|nightly|beta|[a-z][a-z-]{2,20}\d[\w.+-]{0,30})$`)
+	versionPrefix = lazyregexp.New(`^(?:v|ruby-|c?python[-@]?|prefix:)(\d)`)
+	versionNumber = lazyregexp.New(`\d{1,9}(\.\d{1,9}){0,2}`)
+	// compatibleMinor matches Python's ~=3.9 and Ruby's ~> 3.1, which allow later minor releases.
+	compatibleMinor = lazyregexp.New(`~[=>]\s*(\d+\.\d+\s*(,|$))`)
+)
+
+// A requirement is what one file says about a tool's version: a pin, a range, or neither.
+type requirement struct {
+	tool, source, text string
+	pinned             bool
+	versions           *semver.Constraints
+}
+
+// accepts reports whether the newest release with a prefix meets the requirement.
+func (r requirement) accepts(prefix string) bool {
+	if r.pinned {
+		return strings.HasPrefix(prefix+".", r.text+".")
+	}
+	if prefix == "latest" || prefix == "stable" {
+		prefix = "999"
+	}
+	newest, err := semver.NewVersion(prefix + strings.Repeat(".999", max(0, 2-strings.Count(prefix, "."))))
+	return r.versions == nil || err != nil || r.versions.Check(newest)
+}
+
+// parseRange reads a range in the syntax of npm, Python, Bundler or Composer. It returns nil for an
+// invalid one.
+func parseRange(text string) *semver.Constraints {
+	text = compatibleMinor.ReplaceAllString(text, "^$1")
+	text = strings.NewReplacer("===", "=", "==", "=", "~=", "~", "||", "||", "|", "||").Replace(text)
+	versions, _ := semver.NewConstraint(clip.Runes(strings.Trim(text, ", "), 200))
+	return versions
+}
+
+// need adds a tool at any version.
+func (p *plan) need(tool string) { p.require(tool, "", "") }
+
+// require adds a tool at the version or range that a source gives. Earlier sources take precedence.
+func (p *plan) require(tool, version, source string) {
+	text := versionPrefix.ReplaceAllString(strings.ToLower(strings.TrimSpace(version)), "$1")
+	r := requirement{tool: tool, source: source, text: cmp.Or(nodeCodeNames[text], text)}
+	switch {
+	case anyVersion.MatchString(r.text):
+	case len(r.text) <= 64 && pinnedVersion.MatchString(r.text):
+		r.pinned = true
+	default:
+		if r.versions = parseRange(r.text); r.versions == nil {
+			p.note("%s has %q, which is not a version of %s; write one such as %s.", source, clip.Runes(version, 40), tool, releases[tool][0])
+			r.text = ""
+		}
+	}
+	p.requirements = append(p.requirements, r)
+}
+
+// versionFiles reads files such as .nvmrc, in dir and at the top.
+func (d *detector) versionFiles(tool, dir string, names ...string) {
+	for _, dir := range appendNew([]string{dir}, ".") {
+		for _, name := range names {
+			name = path.Join(dir, name)
+			d.parse(name, func(text string) error {
+				if lines := contentLines(text); len(lines) > 0 {
+					d.require(tool, strings.Trim(lines[0], `"'`), name)
+				}
+				return nil
+			})
+		}
+	}
+}
+
+// contentLines returns the lines that are not empty, without # comments.
+func contentLines(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// resolve chooses a version that meets a tool's requirements, and notes the first that it does not.
+func (p *plan) resolve(tool string) (version, source string) {
+	var wanted []requirement
+	var pins, mentioned []string
+	for _, r := range p.requirements {
+		if r.tool != tool || r.text == "" {
+			continue
+		}
+		wanted = append(wanted, r)
+		if r.pinned {
+			pins = append(pins, r.text)
+		}
+		for _, number := range versionNumber.FindAllString(r.text, 8) {
+			parts := strings.Split(number, ".")
+			if !strings.Contains(releases[tool][0], ".") {
+				mentioned = appendNew(mentioned, parts[0])
+			}
+			mentioned = appendNew(mentioned, strings.Join(parts[:min(2, len(parts))], "."), number)
+		}
+	}
+	candidates := slices.Concat(pins, releases[tool], mentioned)
+	var unmet []requirement
+	for _, r := range wanted {
+		rest := slices.DeleteFunc(slices.Clone(candidates), func(v string) bool { return !r.accepts(v) })
+		if len(rest) == 0 {
+			unmet = append(unmet, r)
+			continue
+		}
+		if source == "" || rest[0] != candidates[0] {
+			source = r.source
+		}
+		candidates = rest
+	}
+	version, source = candidates[0], cmp.Or(source, "the default")
+	if len(unmet) > 0 {
+		p.note("%s asks for %s %s, but the VM gets %s (%s); make them agree, or set `tools` in ccloudvm.yaml.",
+			unmet[0].source, tool, unmet[0].text, version, source)
+	}
+	return version, source
+}
+
+// A tool is an entry of the file's tools.
+type tool struct{ Name, Version, Source string }
+
+func (p *plan) tools() (tools []tool) {
+	var names []string
+	for _, r := range p.requirements {
+		names = appendNew(names, r.tool)
+	}
+	for _, name := range names {
+		version, source := p.resolve(name)
+		switch {
+		case name == "python" && version == debianPython && !slices.Contains(miseFiles, source):
+			continue
+		case name == "yarn" && !isClassicYarn(version):
+			name = "npm:@yarnpkg/cli-dist"
+		case name == "yarn" || name == "pnpm":
+			name = "npm:" + name
+		}
+		tools = append(tools, tool{name, version, sanitize(source)})
+	}
+	slices.SortFunc(tools, func(a, b tool) int { return strings.Compare(a.Name, b.Name) })
+	return tools
+}
