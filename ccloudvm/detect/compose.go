@@ -67,7 +67,7 @@ type roles struct {
 	all       []string
 	backing   []string
 	published []string // images that may be the application's
-	unmounted []string // services that build the checkout, but do not mount it
+	unmounted []string // services that build the checkout, but do not run it from a mount
 	sources   []string // the directories of the checkout that services build or mount
 }
 
@@ -87,7 +87,7 @@ func (d *detector) classify(s *stack) (r roles) {
 		case testRunner.MatchString(name):
 		case builds:
 			r.sources = append(append(r.sources, v.context), mounts...)
-			if len(mounts) == 0 && !slices.Contains(v.binds, v.context) {
+			if len(mounts) == 0 && !slices.Contains(v.binds, v.context) || d.servesBuild(v) {
 				r.unmounted = append(r.unmounted, name)
 			}
 		case len(mounts) > 0:
@@ -103,6 +103,12 @@ func (d *detector) classify(s *stack) (r roles) {
 		})
 	}
 	return r
+}
+
+// servesBuild reports whether a service is a web server for files that an earlier stage compiled.
+func (d *detector) servesBuild(v *service) bool {
+	stages := strings.Split("\n"+d.text(v.context, cmp.Or(v.dockerfile, "Dockerfile")), "\nFROM ")[1:]
+	return !v.hasTarget && len(stages) > 1 && strings.HasPrefix(stages[len(stages)-1], "nginx")
 }
 
 // isSource reports whether a directory holds the application's code, not data or configuration.
@@ -126,8 +132,8 @@ func (d *detector) compose() {
 			return c.text != "mise install" && (c.dir == "." && c.phase == serving ||
 				slices.ContainsFunc(r.sources, func(dir string) bool { return within(dir, c.dir) || c.dir != "." && within(c.dir, dir) }))
 		})
-		if len(r.unmounted) > 0 {
-			d.note("Compose builds the checkout into %s without mounting it, so edits show after the next `ccloudvm up`.", strings.Join(r.unmounted, ", "))
+		if len(r.unmounted) > 0 && d.composeProblem(s, started) == "" {
+			d.note("Compose builds the checkout into the image of %s, so edits show after the next `ccloudvm up`.", strings.Join(r.unmounted, ", "))
 		}
 		if images != "" {
 			d.comment("Compose also runs published images (%s).", images)
@@ -137,7 +143,7 @@ func (d *detector) compose() {
 	default:
 		when, started = preparing, r.backing
 		if images != "" {
-			d.note("%s runs a published image (%s) instead of this checkout, so that is left out; to start it, give its service a `build`.", file, images)
+			d.note("%s runs a published image (%s) instead of this checkout, so that service is left out; give it a `build` to run the checkout in Compose.", file, images)
 		}
 		if len(started) == 0 {
 			d.add(when, ".", start, "does not run this checkout")

@@ -28,9 +28,11 @@ var (
 // A service is what detection needs to know of a Compose service. Paths are relative to the top.
 type service struct {
 	image, context      string
+	dockerfile          string // relative to context
 	binds, writable     []string
 	envFiles, dependsOn []string
 	hasPorts, optional  bool
+	hasTarget           bool // the build may stop before the last stage
 }
 
 // A stack is a set of merged Compose files. Compose's own loader would read the host's files.
@@ -121,6 +123,8 @@ func (s *stack) merge(into *service, file string, keys map[string]any) {
 	if context := shortForm(keys["build"], "context"); context != "" || keys["build"] != nil && into.context == "" {
 		into.context = s.localPath(file, context)
 	}
+	into.dockerfile = cmp.Or(shortForm(field(keys["build"], "dockerfile"), ""), into.dockerfile)
+	into.hasTarget = into.hasTarget || field(keys["build"], "target") != nil
 	into.hasPorts = into.hasPorts || keys["ports"] != nil || keys["network_mode"] == "host"
 	if profiles := items(keys["profiles"]); profiles != nil {
 		active := strings.Split(s.variables["COMPOSE_PROFILES"], ",")

@@ -107,7 +107,16 @@ func (d *detector) php(dir string) {
 	var manifest struct{ Require map[string]string }
 	problem := d.parse(file, asJSON(&manifest))
 	d.addPackages("composer", "php-cli", "php-curl", "php-intl", "php-mbstring", "php-sqlite3", "php-xml", "php-zip")
-	d.nativeLibraries(dir, "composer.json", "composer.lock")
+	d.nativeLibraries(dir, "composer.json")
+	var lock struct {
+		Packages []struct{ Require map[string]string }
+	}
+	_ = asJSON(&lock)(d.text(dir, "composer.lock")) // Composer reports a broken one
+	for _, dependency := range lock.Packages {
+		for name := range dependency.Require {
+			d.addPackages(strings.Fields(libraries[name])...)
+		}
+	}
 	versions := parseRange(strings.ReplaceAll(manifest.Require["php"], "~", "~>")) // Composer's ~ is Bundler's ~>
 	switch {
 	case !requirement{versions: versions}.accepts(debianPHP):
