@@ -2,6 +2,8 @@ package ccloudvm
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/internal/arch"
@@ -34,6 +36,8 @@ type Spec struct {
 	// Packages are distribution packages the workload needs. They are baked into an image that is
 	// built here, and installed by cloud-init into one that is downloaded.
 	Packages []string `json:"packages,omitempty"`
+	// Tools are installed with mise at the end of the set-up. An empty map installs only mise.
+	Tools Tools `json:"tools,omitzero"`
 	// Images are images for programs in the guest that run machines themselves. They are made on
 	// the host and shown to the guest, read-only, as the mount [ImageTag] says.
 	Images []string `json:"images,omitempty"`
@@ -51,6 +55,17 @@ type Spec struct {
 	CacheIgnore []string `json:"cache_ignore,omitempty"`
 	// VM is the machine.
 	VM VM `json:"vm"`
+}
+
+// Tools has a version, or the prefix of one, for each name of a tool that mise knows.
+type Tools map[string]string
+
+// List returns the tools as sorted NAME@VERSION words.
+func (t Tools) List() (words []string) {
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		words = append(words, name+"@"+t[name])
+	}
+	return words
 }
 
 // Command is a part of a set-up.

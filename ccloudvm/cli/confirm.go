@@ -25,10 +25,24 @@ func (c *command) confirm(run *cli.Context, m *instance.Manager, question string
 	if r, err := m.Record(names[0]); err == nil && r.Project != nil && r.Project.Dir != "" {
 		vms += " (of the project in " + terminal.Printable(r.Project.Dir) + ")"
 	}
+	for _, name := range names {
+		if data := guestOnlyData(m, name); data != "" {
+			c.say("The contents of %s exist only on the disk of %s.", data, name)
+		}
+	}
 	if c.answer(run.Context, fmt.Sprintf(question, vms)+" [y/N] ", false) {
 		return nil
 	}
 	return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Cause: run.Context.Err(), Text: "nothing was changed; to skip this question, name the VM in the command"}
+}
+
+// guestOnlyData lists the guest_only directories of a VM for a message.
+func guestOnlyData(m *instance.Manager, name string) string {
+	r, err := m.Record(name)
+	if err != nil {
+		return ""
+	}
+	return terminal.Printable(strings.Join(project.GuestOnly(r), ", "))
 }
 
 // inScript reports whether the terminal's foreground job is a script or make. The command line of a

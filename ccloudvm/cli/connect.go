@@ -29,7 +29,7 @@ func (c *command) connect() *cli.Command {
 connect offers to start a stopped instance, or to create one if there is none. To run a single
 command, use ` + "`ccloudvm run vm1 -- COMMAND`.",
 		BashComplete: c.completeInstance,
-		Flags:        []cli.Flag{agentFlag(&s.agent)},
+		Flags:        s.flags(),
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name := run.Args().First()
 			if terminal.Attended(c.streams) {
@@ -48,8 +48,11 @@ command, use ` + "`ccloudvm run vm1 -- COMMAND`.",
 			if err != nil {
 				return err
 			}
-			m.AwaitFileEvents(run.Context, name)
-			return c.inGuest(run.Context, m, name, guest.Command{Dir: dir, Stdin: c.streams.In}, s)
+			env, err := variables(s.env)
+			if err != nil {
+				return err
+			}
+			return c.foreground(run.Context, m, name, guest.Command{Dir: dir, Env: env, Stdin: c.streams.In}, s)
 		}),
 	}
 }

@@ -23,10 +23,8 @@ func TestDevelopmentVMEngines(t *testing.T) {
 	p.dir = filepath.Join(p.dir, "app")
 	require.NoError(t, os.CopyFS(p.dir, os.DirFS("testdata/devcontainer")))
 	p.onHost(`cp "$(command -v busybox)" .`)
-	p.must("init")
 	file := filepath.Join(p.dir, "ccloudvm.yaml")
-	initial, err := os.ReadFile(file)
-	require.NoError(t, err)
+	initial := []byte("version: 1\ninherits: docker\nproject: {up: [docker compose up --build --detach]}\n")
 	const address = "127.211.9.1"
 	_, more, _ := strings.Cut(string(podman), "workload: Podman\n")
 	more = strings.Replace(more, "vm:\n", `vm:

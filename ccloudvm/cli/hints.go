@@ -38,7 +38,7 @@ func overSSH(args []string) string {
 		return ""
 	}
 	command := args[2:]
-	if command[0] == "-A" || strings.HasPrefix(command[0], "--forward-agent") {
+	if flag, _, _ := strings.Cut(command[0], "="); slices.Contains([]string{"-A", "--forward-agent", "-e", "--env", "--vm"}, flag) {
 		return "" // the parser reports anything that follows
 	}
 	if command[0] == "--" {

@@ -207,6 +207,12 @@ func (c *command) prune(name, usage string, downloads bool) *cli.Command {
 				verb = "to remove"
 			}
 			c.say("%s %s", humanize.IBytes(sum), verb)
+			names, _ := m.Names() // Prune has reported any error
+			for _, name := range names {
+				if r, err := m.Record(name); err == nil && downloads && r.Orphaned() != "" {
+					c.say("%s is kept, although %s.", name, r.Orphaned())
+				}
+			}
 			return err
 		}),
 	}

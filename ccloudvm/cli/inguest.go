@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,13 +22,46 @@ import (
 
 // session says how a command in a guest is attached to the caller.
 type session struct {
-	tty   bool // allocate a pseudo-terminal
-	agent bool // forward the SSH agent
+	tty   bool     // allocate a pseudo-terminal
+	agent bool     // forward the SSH agent
+	vm    bool     // stay outside a dev container
+	env   []string // the values of --env
+}
+
+// flags returns the flags that run and connect share.
+func (s *session) flags() []cli.Flag {
+	return []cli.Flag{
+		envFlag(&s.env),
+		agentFlag(&s.agent),
+		&cli.BoolFlag{Name: "vm", Destination: &s.vm, Usage: "use the VM itself instead of the project's dev container"},
+	}
 }
 
 // agentFlag is --forward-agent.
 func agentFlag(on *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "forward-agent", Aliases: []string{"A"}, Destination: on, Usage: "let the guest use your SSH agent"}
+}
+
+func envFlag(words *[]string) cli.Flag {
+	return terminal.Repeated(&cli.StringFlag{Name: "env", Aliases: []string{"e"}, Usage: "pass on your variable `NAME`, or set NAME=VALUE"}, words)
+}
+
+// variables returns the variables that the values of --env name.
+func variables(words []string) (map[string]string, error) {
+	env := map[string]string{}
+	for _, word := range words {
+		name, value, found := strings.Cut(word, "=")
+		if name == "" {
+			return nil, terminal.Usage("--env: expected NAME or NAME=VALUE")
+		}
+		if !found {
+			if value, found = os.LookupEnv(name); !found {
+				return nil, terminal.Usage("--env %s: there is no such variable; export it, or write NAME=VALUE", name)
+			}
+		}
+		env[name] = value
+	}
+	return env, nil
 }
 
 // forwardAgent forwards the agent that SSH_AUTH_SOCK names.

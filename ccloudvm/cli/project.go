@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -23,13 +22,17 @@ import (
 const projects = "Write a " + project.File + "; start and stop its VMs"
 
 func (c *command) initProject() *cli.Command {
+	var devContainer bool
 	return &cli.Command{
 		Name: "init", Usage: "Write a " + project.File + " that suits this directory", Category: projects,
 		UsageText: "  ccloudvm init",
+		Flags:     []cli.Flag{&cli.BoolFlag{Name: "devcontainer", Destination: &devContainer, Usage: "run the directory's dev container in the VM"}},
 		Action: c.with(func(_ *cli.Context, m *instance.Manager) error {
-			if err := project.Init(m); err != nil {
+			notes, err := project.Init(m, devContainer)
+			if err != nil {
 				return err
 			}
+			c.sayNotes(notes)
 			c.say("Wrote %s. Review it, and run `%s up`.", project.File, terminal.Program("ccloudvm"))
 			return nil
 		}),
@@ -40,15 +43,15 @@ func (c *command) initProject() *cli.Command {
 // counterpart.
 func (c *command) inProject(counterpart string, do func(*cli.Context, *instance.Manager, *project.Project) error) cli.ActionFunc {
 	return c.with(func(run *cli.Context, m *instance.Manager) error {
-		p, err := project.Find(m)
+		p, err := project.FindOrDetect(m)
 		if err != nil {
 			return err
 		}
-		if _, err := os.Lstat("ccloudvm.yml"); p == nil && err == nil {
+		if _, err := os.Lstat("ccloudvm.yml"); (p == nil || !p.HasFile()) && err == nil {
 			return terminal.Usage("a project file must be named %s: rename ccloudvm.yml", project.File)
 		}
 		if p == nil {
-			return terminal.Usage("there is no %s in this directory or above it: write one with `ccloudvm init`, or use `ccloudvm %s`", project.File, counterpart)
+			return terminal.Usage("this directory is in no git repository, and has no manifest and no %s: write one with `ccloudvm init`, or use `ccloudvm %s`", project.File, counterpart)
 		}
 		return do(run, m, p)
 	})
@@ -58,6 +61,7 @@ func (c *command) up() *cli.Command {
 	var flags machine
 	var trust bool
 	var from string
+	var env []string
 	o := project.Options{
 		Say: func(format string, args ...any) { c.say("%s", terminal.Printable(fmt.Sprintf(format, args...))) },
 		Show: func(work func(instance.Report) (ccloudvm.Instance, error)) error {
@@ -75,12 +79,15 @@ func (c *command) up() *cli.Command {
 	}
 	return &cli.Command{
 		Name: "up", Usage: "Create or start the project's VMs, and print their URLs", Category: projects,
-		UsageText: "  ccloudvm up",
-		Description: `It applies edits of ccloudvm.yaml, restarting a VM if necessary, and never discards a disk.
+		UsageText: "  ccloudvm up\n  ccloudvm up --restart -e API_KEY",
+		Description: `Without a ccloudvm.yaml, it derives the tools and commands from the repository's own files.
+It applies edits of ccloudvm.yaml, restarting a VM if necessary, and never discards a disk.
 Whatever the file asks of this host outside its directory needs your consent.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "trust", Destination: &trust, Usage: "allow all that the file now asks of this host"},
 			terminal.Repeated(&cli.StringFlag{Name: "adopt", Usage: "take over the VM `NAME` from another directory"}, &o.Adopt),
+			&cli.BoolFlag{Name: "restart", Destination: &o.Restart, Usage: "restart the servers and containers, but not the VM"},
+			envFlag(&env),
 			flags.egressFlag(),
 			&cli.StringFlag{Name: "accel", Value: "auto", Destination: &o.Request.Accelerator, Usage: "`ACCELERATOR` of new VMs: " + strings.Join(accelerators, ", ")},
 			&cli.StringFlag{Name: "image", Value: "auto", Destination: &from, Usage: "`SOURCE` of the base image: auto, build or download"},
@@ -95,16 +102,21 @@ Whatever the file asks of this host outside its directory needs your consent.`,
 			if err != nil {
 				return err
 			}
+			if o.Env, err = variables(env); err != nil {
+				return err
+			}
 			o.Request.Overrides.Egress = list
 			ctx, cancel := flags.limit(run.Context)
 			defer cancel()
 			o.Ask = func(requests []string) error { return c.consent(ctx, requests, trust) }
+			o.Offer = func(request string, isNew bool) bool { return c.offerConsent(ctx, request, trust, isNew) }
 			o.Run = func(ctx context.Context, name string, cmd guest.Command) error {
 				return c.inGuest(ctx, m, name, cmd, session{})
 			}
 			vms, err := p.Up(ctx, o)
+			c.sayNotes(p.Notes())
 			for _, vm := range vms {
-				err = errors.Join(err, c.sayEndpoints(ctx, m, p, vm, o))
+				err = errors.Join(err, c.sayOutcome(ctx, m, p, vm, o))
 			}
 			return err
 		}),
@@ -147,43 +159,19 @@ func (c *command) consent(ctx context.Context, requests []string, trust bool) er
 	return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Cause: ctx.Err(), Text: "this needs your consent, so nothing was changed: " + remedy}
 }
 
-func (c *command) sayEndpoints(ctx context.Context, m *instance.Manager, p *project.Project, vm project.VM, o project.Options) error {
-	c.say("%s is running: %s connect %[1]s", vm.Name, terminal.Program("ccloudvm"))
-	i, err := m.Get(ctx, vm.Name)
-	if err != nil {
-		return err
+// offerConsent reports whether the user allows something that up can do without.
+func (c *command) offerConsent(ctx context.Context, request string, trust, ask bool) bool {
+	if !trust && !(ask && terminal.Attended(terminal.Streams{In: c.streams.In, Out: c.streams.Err})) {
+		return false
 	}
-	if i.Egress.Restricted() {
-		c.say("Its egress allow-list: %s", i.Egress)
+	c.say("%s", terminal.Printable(request))
+	return trust || c.answer(ctx, "Allow this? [y/N] ", false)
+}
+
+func (c *command) sayNotes(notes []string) {
+	for _, note := range notes {
+		c.say("note: %s", terminal.Printable(note))
 	}
-	var skip []int
-	if port := sitesOnHost(i); port != 0 {
-		c.say("A service with the host NAME.localhost opens at http://NAME.localhost:%d.", port)
-		// The cluster's own ports are not the application's, and `ciao compose up` prints its URLs.
-		skip, vm.Starting = []int{apiPort, sitesPort, port, 80, 443}, false
-	}
-	endpoints, err := p.Endpoints(ctx, vm, skip)
-	if err == nil {
-		err = vm.Check(ctx, o)
-	}
-	if err != nil {
-		return err
-	}
-	for _, e := range endpoints {
-		switch {
-		case e.URL != "":
-			fmt.Fprintln(c.streams.Out, e.URL)
-			// 501 only means that the server does not know HEAD.
-			if e.Code >= http.StatusInternalServerError && e.Code != http.StatusNotImplemented {
-				c.say("warning: %s answers with HTTP status %d.", e.URL, e.Code)
-			}
-		case e.Active:
-			c.say("Port %d is forwarded from %s:%d.", e.Guest, e.Address, e.Host)
-		default:
-			c.say("Port %d is not forwarded: %s", e.Guest, e.Reason)
-		}
-	}
-	return nil
 }
 
 func (c *command) down() *cli.Command {

@@ -11,14 +11,12 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func (c *command) run() *cli.Command {
 	var input bool
 	var s session
-	var env []string
-	cmd := guest.Command{Login: true, Env: map[string]string{}}
+	cmd := guest.Command{Login: true}
 	return &cli.Command{
 		Name: "run", Aliases: []string{"exec"}, ArgsUsage: "[NAME] -- COMMAND…", Usage: "Run a command in an instance",
 		UsageText: `  ccloudvm run -- df -h /                # in the only instance
@@ -28,20 +26,14 @@ Inside a mounted directory it starts in the same directory of the guest, otherwi
 Standard input is passed on, except for a pipe that the calling shell is reading, as in a
 "while read" loop: use -i for that.`,
 		BashComplete: c.completeInstance,
-		Flags: []cli.Flag{
+		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Destination: &input, Usage: "always pass on standard input"},
 			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &s.tty, Usage: "allocate a terminal"},
 			&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Destination: &cmd.Dir, Usage: "run in this `DIRECTORY` of the guest"},
-			terminal.Repeated(&cli.StringFlag{Name: "env", Aliases: []string{"e"}, Usage: "set the variable `NAME=VALUE`"}, &env),
-			agentFlag(&s.agent),
-		},
-		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
-			for _, pair := range env {
-				key, value, ok := strings.Cut(pair, "=")
-				if !ok || key == "" {
-					return terminal.Usage("--env %s: expected NAME=VALUE", pair)
-				}
-				cmd.Env[key] = value
+		}, s.flags()...),
+		Action: c.with(func(run *cli.Context, m *instance.Manager) (err error) {
+			if cmd.Env, err = variables(s.env); err != nil {
+				return err
 			}
 			words := run.Args().Slice()
 			dashes := slices.Index(words, "--")
@@ -55,8 +47,7 @@ Standard input is passed on, except for a pipe that the calling shell is reading
 				}
 			}
 			cmd.Argv, cmd.Stdin = words[dashes+1:], c.input(input || s.tty)
-			m.AwaitFileEvents(run.Context, name)
-			err = c.inGuest(run.Context, m, name, cmd, s)
+			err = c.foreground(run.Context, m, name, cmd, s)
 			if exitCode(err) == notFound && len(cmd.Argv) == 1 && strings.ContainsAny(cmd.Argv[0], " \t") {
 				fmt.Fprintf(c.streams.Err, "ccloudvm: the command is not run by a shell; to run a shell command line, use: ccloudvm run %s -- sh -c %s\n", name, guest.Quote(cmd.Argv[0]))
 			}

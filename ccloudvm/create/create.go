@@ -168,9 +168,13 @@ func (c *creation) reserve(ctx context.Context) (err error) {
 func (c *creation) undo(cause error) error {
 	name := c.record.Name
 	if c.request.Keep {
+		look := "see `ccloudvm logs " + name + "`"
+		if c.phases.current() == toolsPhase {
+			look = "open a shell with `ccloudvm connect " + name + "`"
+		}
 		c.phases.end(true)
 		c.record.Failure, c.record.Phases = strings.Split(cause.Error(), "\n")[0], c.phases.list
-		return errors.Join(fmt.Errorf("%w\nThe instance was kept: see `ccloudvm logs %s`, continue with %s or remove it with `ccloudvm delete %[2]s`", cause, name, c.record.ResumeCommand()), c.draft.Save())
+		return errors.Join(fmt.Errorf("%w\nThe instance was kept: %s, continue with %s or remove it with `ccloudvm delete %s`", cause, look, c.record.ResumeCommand(), name), c.draft.Save())
 	}
 	return c.draft.Discard(cause)
 }

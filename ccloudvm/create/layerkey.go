@@ -1,6 +1,7 @@
 package create
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -53,6 +54,13 @@ func (c *creation) layerKey() (string, error) {
 	every = append(every, r.Spec.VM.Egress...) // a set-up may have ignored a refused download
 	if r.Spec.VM.Arch != "" {
 		every = append(every, r.Spec.VM.Arch)
+	}
+	if r.Spec.Tools != nil {
+		script, err := templates.Read("ccloudvm/tools.py")
+		if err != nil {
+			return "", err
+		}
+		every = append(every, script, fmt.Sprint(r.Spec.Tools, c.Caller.Mirrors(r.Spec)))
 	}
 	files := map[string]layer.FileState{r.Image.Disk: {}}
 	for _, name := range r.Spec.Programs {

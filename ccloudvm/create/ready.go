@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -11,6 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/templates"
 )
+
+const toolsPhase = "tools"
 
 // enter verifies that the instance is usable: SSH works, cloud-init succeeded and will not reboot
 // the guest, all commands have run, and the shares are mounted.
@@ -98,6 +101,14 @@ func (c *creation) finish(ctx context.Context, client *guest.Client, run instanc
 	}
 	ctx, cancel = withSetUpLimit(ctx, run)
 	defer cancel()
+	if tools := c.record.Spec.Tools; tools != nil {
+		c.phases.begin(toolsPhase)
+		c.phases.say(instance.PhaseNote, "installing %s", strings.Join(append([]string{"mise"}, tools.List()...), ", "))
+		if err := instance.InstallTools(ctx, client, tools); err != nil {
+			c.guest.shown = true // the error has the output, and the console has none of it
+			return err
+		}
+	}
 	if c.guest.begun {
 		if err := c.conclude(ctx, client); err != nil {
 			return err

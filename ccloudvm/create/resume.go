@@ -59,7 +59,7 @@ func Resume(ctx context.Context, m *instance.Manager, name string, req instance.
 			return ccloudvm.Instance{}, err
 		}
 	}
-	r.Failure = ""
+	r.Failure, r.Spec.Tools = "", c.workload.Spec.Tools
 	err = draft.Save()
 	if err == nil && !c.guest.begun {
 		err = c.startOver(ctx)

@@ -22,10 +22,11 @@ var ErrNoForwarder = errors.New("no port forwarder is running")
 const answerLimit = 2*qemuLimit + scanLimit
 
 // A request is the one JSON message of a client on the control socket. The answer is a [Report].
-// The hold of an edit lasts until the client closes its side, so it cannot outlive the client.
+// Holds and localhost forwards last until the client closes its side, so they cannot outlive it.
 type request struct {
-	Edit bool           `json:"edit,omitempty"`
-	Hold []qemu.Forward `json:"hold,omitempty"`
+	Edit      bool           `json:"edit,omitempty"`
+	Hold      []qemu.Forward `json:"hold,omitempty"`
+	Localhost Localhost      `json:"localhost,omitempty"`
 }
 
 // Run serves the control socket and retries blocked ports until ctx ends.
@@ -57,11 +58,14 @@ func (f *Forwarder) answer(ctx context.Context, conn net.Conn) {
 	if json.NewDecoder(conn).Decode(&req) != nil {
 		return
 	}
-	if req.Edit {
-		f.update(func() { f.holds[&req] = true })
+	lasting := req.Edit || req.Localhost != nil
+	if lasting {
+		f.update(func() { req.Localhost, f.holds[&req] = f.grant(req.Localhost), true })
 	}
-	json.NewEncoder(conn).Encode(f.report())
-	if !req.Edit {
+	report := f.report()
+	report.Granted = req.Localhost
+	json.NewEncoder(conn).Encode(report)
+	if !lasting {
 		return
 	}
 	io.Copy(io.Discard, conn)

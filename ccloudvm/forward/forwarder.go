@@ -102,6 +102,9 @@ func bind(f qemu.Forward) (io.Closer, error) {
 	if f.Protocol == udp {
 		return net.ListenPacket("udp4", f.Host.String())
 	}
+	if f.Host.Addr().Is6() {
+		return net.Listen("tcp6", f.Host.String())
+	}
 	return net.Listen("tcp4", f.Host.String())
 }
 
@@ -227,7 +230,7 @@ func (f *Forwarder) reconcile() {
 	defer cancel()
 	f.refusals = map[rule]string{}
 	wanted := map[rule]route{}
-	for _, r := range plan(f.config, f.listeners, func(r rule) bool { return f.relays[r] != nil }) {
+	for _, r := range append(plan(f.config, f.listeners, func(r rule) bool { return f.relays[r] != nil }), f.planLocal()...) {
 		switch {
 		case f.held(onHost(r.Forward)):
 		case r.refusal != "":

@@ -18,10 +18,11 @@ const tcp, udp = "tcp", "udp"
 
 // Config says what to forward.
 type Config struct {
-	Name    string         // of the instance, for remedies
-	Address netip.Addr     // the instance's own address on the host
-	Static  []qemu.Forward // each with its Protocol set
-	Auto    bool
+	Name      string         // of the instance, for remedies
+	Address   netip.Addr     // the instance's own address on the host
+	Static    []qemu.Forward // each with its Protocol set
+	Auto      bool
+	Localhost Localhost
 	// Restricted is set if QEMU drops the guest's UDP, and gives it no route to other computers.
 	// Static forwards are then relayed too.
 	Restricted bool

@@ -24,6 +24,8 @@ type Report struct {
 	Forwards []Status `json:"forwards"`
 	// Limited says why only QEMU's forwards work at present.
 	Limited string `json:"limited,omitempty"`
+	// Granted answers [OnLocalhost].
+	Granted Localhost `json:"granted,omitempty"`
 }
 
 // Describe reports static forwards for which no forwarder runs. reason says why one is not active,

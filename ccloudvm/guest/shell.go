@@ -2,6 +2,7 @@ package guest
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 // line returns the shell line that runs the command; "" means the login shell itself.
 func (cmd Command) line() (string, error) {
+	const loginShell = `exec "$SHELL" -l`
 	var first, body string
 	switch {
 	case len(cmd.Argv) > 0:
@@ -23,10 +25,10 @@ func (cmd Command) line() (string, error) {
 			return "", err
 		}
 		first, body = printMarker, "exec "+Quote(argv...)
-	case cmd.Script != "" && len(cmd.Env) > 0:
-		body = "export " + Quote(assignments(cmd.Env)...) + "; " + cmd.Script
+	case len(cmd.Env) > 0:
+		body = "export " + Quote(assignments(cmd.Env)...) + "; " + cmp.Or(cmd.Script, loginShell)
 	case cmd.Script == "" && cmd.Dir != "":
-		body = `exec "$SHELL" -l`
+		body = loginShell
 	default:
 		body = cmd.Script
 	}

@@ -7,9 +7,11 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"runtime/debug"
 	"strings"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
@@ -66,9 +68,26 @@ func (c Caller) login() (name string, uid, gid int) {
 func (c Caller) Workspace(ctx context.Context) workload.Workspace {
 	ws := workload.Workspace{Home: c.Home, GoPath: c.goPath(), Checkout: c.checkout()}
 	ws.User, ws.UID, ws.GID = c.login()
+	total, available := memory()
+	ws.HostShare = hostShare(runtime.NumCPU(), total, available)
 	identity := c.gitIdentity(ctx)
 	ws.GitUserName, ws.GitEmail = forTemplates(identity.name), forTemplates(identity.email)
 	return ws
+}
+
+// hostShare returns up to 4 CPUs, and half of the host's memory up to 4 GiB, or less if that is not
+// available. Whole GiB keep the result stable, because a RAM snapshot fits only one size.
+func hostShare(cpus, totalMiB, availableMiB int) workload.Size {
+	gib := min(4, (totalMiB/2+512)/1024, (availableMiB-512)/1024)
+	return workload.Size{CPUs: min(4, cpus), MemMiB: max(1, gib) * 1024}
+}
+
+// Mirrors returns the caller's mirror settings if the spec has tools.
+func (c Caller) Mirrors(spec ccloudvm.Spec) map[string]string {
+	if spec.Tools == nil {
+		return nil
+	}
+	return workload.Mirrors(c.Getenv, c.Home)
 }
 
 // goPath is the caller's GOPATH, without asking a Go toolchain: most users' machines have none.

@@ -41,3 +41,13 @@ func TestCaller(t *testing.T) {
 		}
 	}
 }
+
+func TestHostShare(t *testing.T) {
+	for host, want := range map[[3]int][2]int{
+		{64, 256000, 200000}: {4, 4096}, {8, 7700, 6000}: {4, 4096}, {8, 7700, 3000}: {4, 2048}, {2, 3800, 3500}: {2, 2048}, {1, 0, 0}: {1, 1024},
+	} {
+		if got := hostShare(host[0], host[1], host[2]); [2]int{got.CPUs, got.MemMiB} != want {
+			t.Errorf("a host with %v: got %v, want %v", host, got, want)
+		}
+	}
+}

@@ -83,7 +83,7 @@ func cloneRecord(original *Record, name string) *Record {
 	withoutPrograms(&r)
 	if r.Project != nil {
 		r.Project = new(*r.Project)
-		r.Project.Dir, r.Project.DirID = "", ""
+		r.Project.Dir, r.Project.DirID, r.Project.Localhost = "", "", nil
 	}
 	r.Spec.VM.Ports = slices.DeleteFunc(slices.Clone(r.Spec.VM.Ports), func(p ccloudvm.Port) bool { return p.HostIP != "" && !p.NextFree })
 	return &r

@@ -36,7 +36,9 @@ func (c Caller) gitIdentity(ctx context.Context) (identity gitIdentity) {
 // config returns the identity in the syntax of git-config(1).
 func (g gitIdentity) config() string {
 	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
-	text := "# ccloudvm rewrites this file at each start. Override it with `git config --global`.\n[user]\n"
+	text := "# ccloudvm rewrites this file at each start. Override it with `git config --global`.\n"
+	// The guest does not see the host's other worktrees, and git gc would forget them.
+	text += "[gc]\n\tworktreePruneExpire = never\n[user]\n"
 	for _, v := range [][2]string{{"name", g.name}, {"email", g.email}} {
 		if v[1] != "" {
 			text += "\t" + v[0] + ` = "` + escape.Replace(v[1]) + "\"\n"

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -99,6 +100,9 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 		}
 	}
 	i.State, i.Reason = derive(f)
+	if gone := r.Orphaned(); gone != "" {
+		i.Reason = strings.TrimPrefix(i.Reason+"; "+gone, "; ")
+	}
 	if i.State == ccloudvm.StateRunning {
 		i.Mounts = withFileEvents(r.Shares, f.run, f.supervised)
 	}

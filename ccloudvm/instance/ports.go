@@ -43,6 +43,12 @@ func (m *Manager) Ports(ctx context.Context, name string) (forward.Report, error
 	return report, nil
 }
 
+// OnLocalhost is [forward.OnLocalhost] for an instance.
+func (m *Manager) OnLocalhost(ctx context.Context, name string, wanted forward.Localhost) (got forward.Localhost, release func(), err error) {
+	got, release, err = forward.OnLocalhost(ctx, m.socket(name, portsSocket), wanted)
+	return got, release, forwarderError(name, err)
+}
+
 func forwarderError(name string, err error) error {
 	if err == nil {
 		return nil
@@ -134,6 +140,7 @@ func (s *supervisor) newForwarder(monitor *qemu.Monitor) (*forward.Forwarder, er
 		var r Record // not s.live, which may lag behind the edit that has just ended
 		err := readJSON(s.layout.file(s.record.Name, recordFile), &r)
 		return forward.Config{
+			Localhost:  cmp.Or(r.Project, &Project{}).Localhost,
 			Name:       s.record.Name,
 			Address:    r.Address,
 			Static:     forwards(r.Address, r.Spec.VM.Ports),

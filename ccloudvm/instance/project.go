@@ -10,8 +10,10 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
 // Project records what an instance got from a project file (package project).
@@ -30,8 +32,18 @@ type Project struct {
 	Applied ccloudvm.Spec `json:"applied"`
 	Config  string        `json:"config"` // digest of the cloud-config that set the guest up
 	Binds   []Bind        `json:"binds,omitempty"`
-	// Pending is set until the guest has the packages and binds.
+	// Localhost has the ports that up has reported. It is nil unless the file has that key.
+	Localhost forward.Localhost `json:"localhost,omitzero"`
+	// DevContainer is the project's devcontainer.json that run and connect enter.
+	DevContainer string `json:"devcontainer,omitempty"`
+	// Detected is the digest of the file that up last derived for a directory without one.
+	Detected string `json:"detected,omitempty"`
+	// HostShare keeps the default size from changing with the host's load.
+	HostShare workload.Size `json:"host_share,omitzero"`
+	// Pending is set until the guest has the packages, tools and binds.
 	Pending bool `json:"pending,omitempty"`
+	// Retooled is set once the tools have differed from those of the set-up.
+	Retooled bool `json:"retooled,omitempty"`
 	// Starting is set until a start by `ccloudvm up` has succeeded.
 	Starting bool `json:"starting,omitempty"`
 }
@@ -60,6 +72,18 @@ func (m *Manager) UpCommand(name string) string {
 		return "ccloudvm up"
 	}
 	return "cd " + guest.Quote(r.Project.Dir) + " && ccloudvm up"
+}
+
+// Orphaned says that the directory of a project's VM is gone, with the remedy. Otherwise it returns
+// "".
+func (r *Record) Orphaned() string {
+	if r.Project == nil || r.Project.Dir == "" {
+		return ""
+	}
+	if _, err := os.Stat(r.Project.Dir); !os.IsNotExist(err) {
+		return ""
+	}
+	return fmt.Sprintf("its directory %q is gone: run `ccloudvm up` where it is now, or discard the VM and its disk with `ccloudvm delete %s`", r.Project.Dir, r.Name)
 }
 
 // StartCommand returns the shell command to suggest for an instance that is not running.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -50,10 +51,13 @@ type proxyNote struct {
 	Proxy workload.Proxy `json:"proxy"`
 	Stamp string         `json:"stamp"` // of the settings last applied; empty during the set-up
 
-	Authorities []string `json:"authorities,omitempty"` // PEM
+	Authorities []string          `json:"authorities,omitempty"` // PEM
+	Mirrors     map[string]string `json:"mirrors,omitempty"`     // variables
 }
 
-func (n proxyNote) empty() bool { return n.Proxy == (workload.Proxy{}) && len(n.Authorities) == 0 }
+func (n proxyNote) empty() bool {
+	return n.Proxy == (workload.Proxy{}) && len(n.Authorities)+len(n.Mirrors) == 0
+}
 
 // proxySettings is the input of proxy.py.
 type proxySettings struct {
@@ -63,7 +67,8 @@ type proxySettings struct {
 	Names   string            `json:"names"` // more exceptions: the machine itself and its peers
 	User    string            `json:"user"`
 	Anchors map[string]string `json:"anchors,omitempty"` // the authorities, by file name
-	Stamp   string            `json:"stamp"`             // digest of the fields above
+	Mirrors map[string]string `json:"mirrors,omitempty"`
+	Stamp   string            `json:"stamp"` // digest of the fields above
 
 	Setup   bool `json:"setup"`   // cloud-init has yet to write the workload's files
 	Resumed bool `json:"resumed"` // running containers must not be restarted
@@ -72,7 +77,7 @@ type proxySettings struct {
 // proxySettings adds the exceptions for an instance and its networks to a proxy.
 func (m *Manager) proxySettings(r *Record, note proxyNote) proxySettings {
 	p := note.Proxy
-	s := proxySettings{HTTP: p.HTTP, HTTPS: p.HTTPS, No: p.No, User: r.User, Anchors: map[string]string{}, Stamp: noProxyStamp}
+	s := proxySettings{HTTP: p.HTTP, HTTPS: p.HTTPS, No: p.No, User: r.User, Anchors: map[string]string{}, Mirrors: note.Mirrors, Stamp: noProxyStamp}
 	for _, text := range note.Authorities {
 		s.Anchors[fmt.Sprintf("ccloudvm-%.8x.crt", sha256.Sum256([]byte(text)))] = text
 	}
@@ -153,7 +158,7 @@ func (d *Draft) SetUpProxy() (p workload.Proxy, script string, err error) {
 	if p, err = workload.GuestProxy(d.Record.Spec.VM, d.m.Caller.Getenv); err != nil {
 		return p, "", err
 	}
-	note := proxyNote{Proxy: p, Authorities: d.m.Caller.Authorities().PEM}
+	note := proxyNote{Proxy: p, Authorities: d.m.Caller.Authorities().PEM, Mirrors: d.m.Caller.Mirrors(d.Record.Spec)}
 	if note.empty() {
 		return p, "", nil
 	}
@@ -171,7 +176,7 @@ func (d *Draft) SetUpProxy() (p workload.Proxy, script string, err error) {
 func (d *Draft) FollowHost(ctx context.Context, report Report) error {
 	p, _ := workload.GuestProxy(d.Record.Spec.VM, d.m.Caller.Getenv)
 	added := d.m.Caller.Authorities()
-	nothing := proxyNote{Proxy: p, Authorities: added.PEM}.empty() && added.Problem == nil
+	nothing := proxyNote{Proxy: p, Authorities: added.PEM, Mirrors: d.m.Caller.Mirrors(d.Record.Spec)}.empty() && added.Problem == nil
 	if _, err := os.Stat(d.file(proxyFile)); err != nil && nothing && d.m.Caller.gitIdentity(ctx) == (gitIdentity{}) {
 		d.m.updatePeers(ctx, d.Record, report)
 		return nil
@@ -183,6 +188,23 @@ func (d *Draft) FollowHost(ctx context.Context, report Report) error {
 	}
 	defer client.Close()
 	d.m.followHost(ctx, client, d.Record, false, report)
+	return nil
+}
+
+// FollowChanges gives a running guest the caller's proxy and mirrors, if they have changed.
+func (m *Manager) FollowChanges(ctx context.Context, r *Record, report Report) error {
+	p, err := workload.GuestProxy(r.Spec.VM, m.Caller.Getenv)
+	var had proxyNote
+	_ = readJSON(m.Layout.file(r.Name, proxyFile), &had) // it is absent if empty
+	if err != nil || had.Proxy == p && maps.Equal(had.Mirrors, m.Caller.Mirrors(r.Spec)) {
+		return err
+	}
+	client, err := m.Enter(ctx, r.Name)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	m.followHost(ctx, client, r, true, report)
 	return nil
 }
 
@@ -198,7 +220,7 @@ func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Recor
 	p, err := workload.GuestProxy(r.Spec.VM, m.Caller.Getenv)
 	if err == nil {
 		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit), func(ctx context.Context) (err error) {
-			said, err = m.applyProxy(ctx, client, r, proxyNote{Proxy: p, Authorities: added.PEM}, resumed)
+			said, err = m.applyProxy(ctx, client, r, proxyNote{Proxy: p, Authorities: added.PEM, Mirrors: m.Caller.Mirrors(r.Spec)}, resumed)
 			return err
 		})
 	}

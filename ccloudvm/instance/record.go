@@ -23,8 +23,9 @@ import (
 // that does not know them would delete or replace the disk's backing files. Version 4 added
 // Project, without which an older program would trust the project file. Version 5 added the egress
 // allow-list, which an older program would ignore, and virtiofs mounts, which it would mistake for
-// copied directories. Version 6 added other architectures, which it would boot as amd64.
-const recordVersion = 6
+// copied directories. Version 6 added other architectures, which it would boot as amd64. Version 7
+// added tools, localhost forwards and dev containers, which it would drop from the record.
+const recordVersion = 7
 
 // Record is the stored configuration of an instance.
 type Record struct {
@@ -176,7 +177,9 @@ func (m *Manager) load(name string) (*Record, error) {
 }
 
 func (m *Manager) save(r *Record) error {
-	switch {
+	switch p := r.Project; {
+	case r.Spec.Tools != nil || p != nil && (p.Localhost != nil || p.DevContainer != ""):
+		r.Version = 7
 	case r.Spec.VM.Architecture() != arch.AMD64:
 		r.Version = 6
 	case r.Spec.VM.Egress.Restricted() || r.usesVirtiofs():

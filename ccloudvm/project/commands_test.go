@@ -34,6 +34,7 @@ func (s shell) options(out io.Writer) Options {
 			cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
 			cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Dir, c.Stdin, c.Stdout, out
 			cmd.Env, cmd.SysProcAttr = append(os.Environ(), "HOME="+s.home), &syscall.SysProcAttr{Setsid: true}
+			cmd.Env = append(cmd.Env, "TOKEN="+c.Env["TOKEN"], "DOCKER_HOST=unix://"+s.home+"/none")
 			return cmd.Run()
 		},
 	}
@@ -115,4 +116,19 @@ func TestLostGuestOnlyMountIsNoticedFirst(t *testing.T) {
 	s := newShell(t)
 	binds := []instance.Bind{{From: guestOnlyDir + "/a", To: s.home}}
 	s.says(s.vm("false").run(t.Context(), binds, s.options(io.Discard)), errUnbound.Error())
+}
+
+func TestRestartGivesAServerNewVariables(t *testing.T) {
+	s := newShell(t)
+	const server = `echo "token=$TOKEN"; ` + onlyServer + " &"
+	s.says(s.run(server), "1 ports, <nil>")
+	var out strings.Builder
+	o := s.options(io.Discard)
+	o.Restart, o.Env = true, map[string]string{"TOKEN": "new"}
+	require.NoError(t, s.vm(server).run(t.Context(), nil, o))
+	logs, err := Logs(false)
+	require.NoError(t, err)
+	logs.Stdout = &out
+	require.NoError(t, o.Run(t.Context(), "vm", logs))
+	s.says(&out, "token=new")
 }

@@ -62,7 +62,7 @@ func (g *gate) Open(path string) (*os.File, error) {
 // confined are the keys that affect only the guest. inherits has passed the gate already, and
 // chooseEgress asks about vm.egress.
 var confined = []string{
-	"base_image", "base_image_name", "workload", "inherits", "needs_nested_vm", "packages", "images",
+	"base_image", "base_image_name", "workload", "inherits", "needs_nested_vm", "packages", "tools", "images",
 	"per_instance", "per_boot", "cache_ignore", "vm.arch", "vm.mem_mib", "vm.cpus", "vm.disk_gib", "vm.auto_ports", "vm.egress",
 }
 

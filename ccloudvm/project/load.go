@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/create"
+	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
@@ -35,22 +36,24 @@ type machine struct {
 func (p *Project) load(ctx context.Context, ask func([]string) error) ([]machine, error) {
 	g := &gate{dir: p.Dir, ask: ask}
 	network := fmt.Sprintf("project-%.6x", sha256.Sum256([]byte(p.id+p.Dir)))
+	finder, ws := p.m.Workloads, p.m.Caller.Workspace(ctx)
+	detected := p.detectedDigest()
 	for _, r := range p.vms {
+		ws.HostShare, detected = cmp.Or(r.Project.HostShare, ws.HostShare), cmp.Or(detected, r.Project.Detected)
 		g.earlier, network = append(g.earlier, r.Project.Granted...), cmp.Or(r.Project.Network, network)
 	}
-	finder, ws := p.m.Workloads, p.m.Caller.Workspace(ctx)
 	finder.Gate = g
 	// The workload ciao mounts the checkout, which is allowed only if that is the project itself.
 	if ws.Checkout, _ = filepath.EvalSymlinks(ws.Checkout); ws.Checkout != p.Dir {
 		ws.Checkout = ""
 	}
-	loaded, err := workload.LoadProject(ctx, finder, filepath.Join(p.Dir, File), ws)
+	loaded, err := workload.LoadProject(ctx, finder, filepath.Join(p.Dir, File), p.detected, ws)
 	if err != nil {
 		return nil, err
 	}
 	var wanted []string
 	var edited []*workload.Workload // whose cloud-config differs from their VM's
-	if info, err := os.Stat(p.Dir); err == nil && info.Mode().Perm()&0o002 != 0 {
+	if info, err := os.Stat(p.Dir); err == nil && info.Mode().Perm()&0o002 != 0 && (p.detected == nil || info.Mode()&os.ModeSticky != 0) {
 		wanted = append(wanted, fmt.Sprintf("read and write %q, where any user may have put the project file", p.Dir))
 	}
 	machines := make([]machine, len(loaded))
@@ -58,6 +61,10 @@ func (p *Project) load(ctx context.Context, ask func([]string) error) ([]machine
 		m, spec := &machines[i], &l.Workload.Spec
 		m.Machine = l
 		m.link = instance.Project{Dir: p.Dir, DirID: p.id, GuestDir: p.Dir, Machine: l.Name, Config: l.Workload.ConfigDigest()}
+		m.link.Detected, m.link.DevContainer, m.link.HostShare = detected, l.DevContainer, ws.HostShare
+		if l.Localhost != nil && *l.Localhost {
+			m.link.Localhost = forward.Localhost{}
+		}
 		if r := p.vm(l.Name); r != nil {
 			m.link.GuestDir = r.Project.GuestDir
 		} else if r := p.created(); r != nil {
@@ -171,4 +178,17 @@ func (m *machine) placeMounts() {
 		}
 	}
 	vm.Mounts = shared
+}
+
+// GuestOnly returns the directories of a project that exist only on the disk of its VM.
+func GuestOnly(r *instance.Record) (names []string) {
+	if r.Project == nil {
+		return nil
+	}
+	for _, b := range r.Project.Binds {
+		if name, err := url.PathUnescape(filepath.Base(b.From)); err == nil && filepath.Dir(b.From) == guestOnlyDir {
+			names = append(names, name)
+		}
+	}
+	return names
 }

@@ -1,4 +1,4 @@
-// Package project gives a directory with a ccloudvm.yaml its own VMs.
+// Package project gives a directory its own VMs, as its ccloudvm.yaml or package detect describes.
 //
 // The file is untrusted: it comes with a clone, and the guest can edit it. Whatever it asks of the
 // host beyond the directory needs the user's consent first, which is stored in the VMs' records.
@@ -10,7 +10,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,7 +33,13 @@ type Project struct {
 	m      *instance.Manager
 	vms    []*instance.Record
 	former []string // VMs of an earlier directory at this path
+
+	detected []byte // stands in for a missing file
+	notes    []string
 }
+
+// Notes returns what the user should know after [Project.Up], whether or not that has failed.
+func (p *Project) Notes() []string { return p.notes }
 
 func refuse(class error, format string, args ...any) error {
 	return &ccloudvm.Error{Class: class, Text: fmt.Sprintf(format, args...)}
@@ -57,6 +62,10 @@ func Find(m *instance.Manager) (*Project, error) {
 			p := &Project{Dir: resolved, id: identify(resolved), m: m}
 			p.claim(all)
 			if _, err := os.Lstat(filepath.Join(dir, File)); err == nil || len(p.vms) > 0 {
+				// A worktree below a project without a file gets its own VM.
+				if w := findWorkTree(physical); err != nil && w.own != "" && inside(resolved, w.top) {
+					return at(m, w.top)
+				}
 				return p, nil
 			}
 		}
@@ -147,16 +156,7 @@ func (p *Project) lockFile() string {
 var projectKey = lazyregexp.New(`(?m)^project *:`)
 
 // hasProjectKey reports whether the file has the key that a plain workload lacks.
-func (p *Project) hasProjectKey() bool {
-	g := gate{dir: p.Dir, ask: func([]string) error { return os.ErrPermission }}
-	file, err := g.Open(filepath.Join(p.Dir, File))
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	text, _ := io.ReadAll(io.LimitReader(file, 1<<20))
-	return projectKey.MatchString(string(text))
-}
+func (p *Project) hasProjectKey() bool { return projectKey.MatchString(readIn(p.Dir, File)) }
 
 // Current returns the project that a command without a name refers to, or nil. Until up has run
 // there, a file without the key project may be a plain workload. It then counts as a project only

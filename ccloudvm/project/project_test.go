@@ -71,7 +71,7 @@ func (f *fixture) edit(text string) {
 }
 
 func (f *fixture) project() *Project {
-	p, err := Find(f.m)
+	p, err := FindOrDetect(f.m)
 	require.NoError(f, err)
 	return p
 }
@@ -89,8 +89,9 @@ const launched = "exited immediately"
 func (f *fixture) up(ask func([]string) error, adopt ...string) (said string) {
 	_, err := f.project().Up(f.Context(), Options{
 		Request: instance.CreateRequest{Accelerator: "tcg"}, Ask: ask, Adopt: adopt,
-		Say:  func(format string, args ...any) { said += fmt.Sprintf(format+"\n", args...) },
-		Show: func(work func(instance.Report) (ccloudvm.Instance, error)) error { _, err := work(nil); return err },
+		Offer: func(request string, _ bool) bool { return ask([]string{request}) == nil },
+		Say:   func(format string, args ...any) { said += fmt.Sprintf(format+"\n", args...) },
+		Show:  func(work func(instance.Report) (ccloudvm.Instance, error)) error { _, err := work(nil); return err },
 	})
 	return said + fmt.Sprint(err)
 }
@@ -219,22 +220,6 @@ func TestMachines(t *testing.T) {
 	f.resolves("my app", "db", "both a machine of this project and another VM")
 }
 
-func TestInit(t *testing.T) {
-	for marker, want := range map[string]string{
-		"README": "debian-12 [] []", "package.json": "debian-12 [node_modules] []",
-		"compose.yaml": "docker [] [docker compose up", ".devcontainer/devcontainer.json": "docker [] []",
-	} {
-		f := newFixture(t, "")
-		f.says(Init(f.m), "already exists")
-		f.write("new/"+marker, "")
-		f.m.Caller.WorkDir = f.home + "/new"
-		require.NoError(t, Init(f.m))
-		machines, err := f.project().load(t.Context(), deny)
-		require.NoError(t, err)
-		f.says(fmt.Sprintln(machines[0].link.Applied.Inherits, machines[0].GuestOnly, machines[0].Up), want)
-	}
-}
-
 func TestProjectsOfThisRepositoryNeedNoConsent(t *testing.T) {
 	for _, dir := range []string{"../..", "../../examples/project"} {
 		text, err := os.ReadFile(filepath.Join(dir, File))
@@ -248,14 +233,21 @@ func TestProjectsOfThisRepositoryNeedNoConsent(t *testing.T) {
 	}
 }
 
-func TestOnlyWebServersGetURLs(t *testing.T) {
-	plain, secure := httptest.NewServer(http.NotFoundHandler()), httptest.NewTLSServer(http.NotFoundHandler())
-	for server, want := range map[*httptest.Server]string{plain: plain.URL, secure: ""} {
+func TestEveryWebServerGetsAURL(t *testing.T) {
+	onlyLocalhost := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.Host, "localhost:") {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	})
+	for _, server := range []*httptest.Server{httptest.NewServer(onlyLocalhost), httptest.NewTLSServer(onlyLocalhost)} {
 		t.Cleanup(server.Close)
 		at := netip.MustParseAddrPort(server.Listener.Addr().String())
-		got := probe(t.Context(), []forward.Status{{Address: at.Addr(), Host: int(at.Port()), Protocol: "tcp", Active: true}}, stepLimit)
-		if got[0].URL != want {
-			t.Errorf("%s: got %q, want %q", server.URL, got[0].URL, want)
+		for local, want := range map[bool]string{false: server.URL + " 400", true: strings.Replace(server.URL, "127.0.0.1", "localhost", 1) + " 200"} {
+			list := VM{Localhost: local}.endpoints([]forward.Status{{Address: at.Addr(), Host: int(at.Port()), Active: true}})
+			probe(t.Context(), list, stepLimit)
+			if got := fmt.Sprint(list[0].URL, " ", list[0].Code); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
 		}
 	}
 }

@@ -3,10 +3,12 @@ package project
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
@@ -16,6 +18,9 @@ func (p *Project) chooseEgress(ctx context.Context, machines []machine, o Option
 	previous, err := p.previousSandbox()
 	if err != nil {
 		return err
+	}
+	if previous.Dir == "" && len(o.Request.Overrides.Egress) == 0 {
+		previous = p.inheritSandbox(o)
 	}
 	next := instance.Sandbox{Dir: p.Dir, DirID: p.id, List: o.Request.Overrides.Egress, InFile: machines[0].link.Applied.VM.Egress}
 	if len(next.List) == 0 {
@@ -91,4 +96,34 @@ func (p *Project) previousSandbox() (nearest instance.Sandbox, err error) {
 		}
 	}
 	return nearest, err
+}
+
+// inheritSandbox returns the allow-list for a new linked worktree: that of the same project in the
+// main checkout, or else in another worktree.
+func (p *Project) inheritSandbox(o Options) (found instance.Sandbox) {
+	own := findWorkTree(p.Dir)
+	if own.own == "" {
+		return found
+	}
+	below, _ := filepath.Rel(own.top, p.Dir)
+	all, _ := p.m.Sandboxes() // previousSandbox has reported any error
+	for _, s := range all {
+		// The main checkout is known by its path, because its guest can alter the repository.
+		if s.Dir == filepath.Join(filepath.Dir(own.common), below) {
+			found = s
+			break
+		}
+		if w := findWorkTree(s.Dir); s.List.Restricted() && w.common == own.common && s.Dir == filepath.Join(w.top, below) {
+			found = s
+		}
+	}
+	switch {
+	case !found.List.Restricted():
+	case len(p.vms) == 0:
+		o.Say("This worktree inherits the egress allow-list of %s.", found.Dir)
+		return found
+	default:
+		o.Say("warning: unlike %s, this worktree has no egress allow-list: choose with `ccloudvm up --egress %s` or `--egress any`.", found.Dir, guest.Quote(found.List.String()))
+	}
+	return instance.Sandbox{}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,6 +25,12 @@ type Options struct {
 	Request instance.CreateRequest
 	// Adopt names the VMs that this project takes over from other directories.
 	Adopt []string
+	// Restart restarts the servers and Compose's containers.
+	Restart bool
+	// Env has variables for the commands.
+	Env map[string]string
+	// Offer reports whether the user consents to something optional. It asks only if isNew is set.
+	Offer func(request string, isNew bool) bool
 	// Ask returns an error unless the user consents to the requests.
 	Ask func(requests []string) error
 	// Say prints a line, which may contain text of the file.
@@ -58,6 +65,9 @@ func (p *Project) Up(ctx context.Context, o Options) ([]VM, error) {
 	if err := p.adopt(o.Adopt); err != nil {
 		return nil, err
 	}
+	if err := p.detectMissingFile(o); err != nil {
+		return nil, err
+	}
 	machines, err := p.load(ctx, o.Ask)
 	if err != nil {
 		return nil, err
@@ -68,6 +78,7 @@ func (p *Project) Up(ctx context.Context, o Options) ([]VM, error) {
 	if err := p.chooseEgress(ctx, machines, o); err != nil {
 		return nil, err
 	}
+	p.mountRepository(machines, o)
 	p.sayUnused(machines, o)
 	if err := p.unreadable(); err != nil && len(p.vms) == 0 {
 		o.Say("warning: this project may already have a VM: %v", err)
@@ -188,13 +199,14 @@ func (p *Project) bringUp(ctx context.Context, m machine, o Options) (r *instanc
 	if err != nil {
 		return nil, vm, err
 	}
-	vm = VM{Name: r.Name, commands: parseCommands(m.Up), dir: m.workDir, patience: 10 * time.Second}
-	vm.Starting = (booted || fresh) && len(m.Up) > 0
-	if strings.HasPrefix(i.Accelerator, "tcg") {
-		vm.patience *= 10
+	vm = newVM(i, m, booted || fresh)
+	if r.Spec.Tools != nil && !booted && !fresh { // the user may have set a mirror after a failure
+		if err := p.m.FollowChanges(ctx, r, func(e instance.Event) { o.Say("%s", e.Text) }); err != nil {
+			return nil, vm, err
+		}
 	}
-	// A stopped VM may have been restored from a snapshot that lacks the packages.
-	if added := except(m.link.Applied.Packages, r.Spec.Packages); r.Project.Pending || booted && len(added) > 0 {
+	// A stopped VM may have been restored from a snapshot that lacks the packages or tools.
+	if added := except(m.link.Applied.Packages, r.Spec.Packages); r.Project.Pending || booted && (len(added) > 0 || r.Project.Retooled) {
 		err = p.equip(ctx, &vm, added, o)
 	}
 	return r, vm, err
@@ -252,6 +264,14 @@ func (p *Project) change(ctx context.Context, r *instance.Record, m machine, o O
 		old, link := r.Project, m.link
 		link.Config, link.Starting = old.Config, old.Starting
 		link.Pending = old.Pending || !slices.Equal(old.Binds, link.Binds) || !slices.Equal(old.Applied.Packages, link.Applied.Packages)
+		link.Retooled = old.Retooled
+		if tools := link.Applied.Tools; asJSON(tools) != asJSON(old.Applied.Tools) {
+			link.Pending, link.Retooled, r.Spec.Tools = true, true, ccloudvm.Tools{}
+			maps.Copy(r.Spec.Tools, tools)
+		}
+		if link.Localhost != nil && old.Localhost != nil {
+			link.Localhost = old.Localhost
+		}
 		link.Applied.VM = fromFile(old.Applied.VM, link.Applied.VM, r.Spec.VM)
 		r.Spec.VM, r.Spec.PerBoot, r.Project = merge(old.Applied.VM, m.link.Applied.VM, r.Spec.VM), link.Applied.PerBoot, &link
 		r.Spec.VM.Egress = m.Workload.Spec.VM.Egress
@@ -340,39 +360,6 @@ func (p *Project) start(ctx context.Context, name string, o Options) (started bo
 	return true, note(false)
 }
 
-// equip gives a running guest its bind mounts, and the packages that were added since its creation.
-// The servers, which may be using the directories, stop only once the packages are installed.
-func (p *Project) equip(ctx context.Context, vm *VM, packages []string, o Options) error {
-	r, err := p.m.Record(vm.Name)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := limited(ctx, "the installation")
-	defer cancel()
-	client, err := p.m.Enter(ctx, r.Name)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if len(packages) > 0 {
-		o.Say("%s: installing what is missing of %s", r.Name, strings.Join(packages, ", "))
-		began := time.Now()
-		if _, err := instance.AsRoot(ctx, client, "packages.sh", nil, packages...); err != nil {
-			for _, refusal := range p.m.Layout.EgressLog(r.Name).Since(began) {
-				o.Say("warning: %s", refusal)
-			}
-			return instance.EndedBy(ctx, ccloudvm.GuestError(err, "cannot install the packages of %s in %s: %v", File, r.Name, err), "packages")
-		}
-	}
-	if err := vm.stopServers(ctx, o); err != nil {
-		return err
-	}
-	if err := instance.SetBinds(ctx, client, r.User, r.Project.Binds); err != nil {
-		return err
-	}
-	return p.m.Amend(ctx, r.Name, func(r *instance.Record) { r.Project.Pending = false })
-}
-
 // runCommands tells a guest the addresses of the project's machines, and runs its up commands.
 func (p *Project) runCommands(ctx context.Context, vm *VM, m machine, hosts []string, o Options) error {
 	if len(hosts) > 0 {
@@ -385,8 +372,13 @@ func (p *Project) runCommands(ctx context.Context, vm *VM, m machine, hosts []st
 			return ccloudvm.GuestError(err, "cannot write /etc/hosts in %s: %v", vm.Name, err)
 		}
 	}
-	if isNew := p.vm(m.Name) == nil; isNew && len(m.Up) == 0 {
+	if isNew := p.vm(m.Name) == nil; isNew && len(vm.commands) == 0 {
 		return nil // nothing to run, to stop or to repair
+	}
+	if vm.DevContainer {
+		if err := vm.installDevContainerProgram(ctx, o); err != nil {
+			return err
+		}
 	}
 	p.m.AwaitFileEvents(ctx, vm.Name)
 	if err := vm.run(ctx, m.link.Binds, o); !errors.Is(err, errUnbound) {

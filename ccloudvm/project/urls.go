@@ -2,87 +2,178 @@ package project
 
 import (
 	"context"
+	"crypto/tls"
+	"maps"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Endpoint is a forwarded TCP port of a guest.
 type Endpoint struct {
 	forward.Status
+	At   string // the host and port to show
 	URL  string // empty unless it has answered an HTTP request from the host
 	Code int    // the HTTP status of that answer
 }
 
-// Endpoints returns the forwarded ports of a VM, except SSH and the guest ports in skip. It waits
-// briefly for the ports of new servers, and for a first URL if a server may be starting.
+const firstEphemeralPort = 32768
+
+// Endpoints returns the forwarded ports of a VM, except SSH and the guest ports in skip, and
+// forwards them from localhost if the file says so. It waits for new servers to answer.
 func (p *Project) Endpoints(ctx context.Context, vm VM, skip []int) ([]Endpoint, error) {
-	patience, awaited := vm.patience/2, except(vm.ports, skip)
-	if len(awaited) > 0 { // a server may listen long before it answers
-		patience = vm.patience
+	awaited := withoutInternal(except(vm.ports, skip))
+	// Daemons such as containerd, and the workers of bundlers, listen on random ports.
+	internal := func(f forward.Status) bool {
+		return f.Guest >= firstEphemeralPort && f.Auto && !f.OnLocalhost() && !slices.Contains(awaited, f.Guest)
 	}
-	for deadline := time.Now().Add(patience); ; {
-		report, err := p.m.Ports(ctx, vm.Name)
+	for began := time.Now(); ; {
+		forwards, err := p.forwards(ctx, vm, skip)
+		if err == nil && vm.Localhost {
+			if err = p.keepOnLocalhost(ctx, vm.Name, slices.DeleteFunc(forwards, internal)); err == nil {
+				forwards, err = p.forwards(ctx, vm, skip)
+			}
+		}
 		if err != nil {
 			return nil, err
 		}
-		forwards := slices.DeleteFunc(report.Forwards, func(f forward.Status) bool { return slices.Contains(skip, f.Guest) })
-		list := probe(ctx, forwards, patience/5)
-		answered, missing := !vm.Starting && len(awaited) == 0, awaited
-		for _, e := range list {
-			answered = answered || e.URL != "" && (len(awaited) == 0 || slices.Contains(awaited, e.Guest))
-			missing = except(missing, []int{e.Guest})
-		}
-		if answered && len(missing) == 0 || time.Now().After(deadline) {
-			return slices.DeleteFunc(list, func(e Endpoint) bool { // such as containerd's internal port
-				return e.URL == "" && e.Guest >= firstEphemeralPort && e.Auto && !slices.Contains(awaited, e.Guest)
+		list := vm.endpoints(forwards)
+		probe(ctx, list, vm.patience/5)
+		if time.Since(began) >= vm.waitFor(list, awaited) {
+			return slices.DeleteFunc(list, func(e Endpoint) bool {
+				return internal(e.Status) && (e.URL == "" || e.Code >= http.StatusBadRequest)
 			}), nil
 		}
-		if err := wait.Sleep(ctx, vm.patience/100); err != nil {
+		if err := wait.Sleep(ctx, vm.patience/50); err != nil {
 			return nil, err
 		}
 	}
 }
 
-const firstEphemeralPort = 32768
+// withoutInternal drops the ephemeral ports, unless there are no others.
+func withoutInternal(ports []int) []int {
+	if fixed := slices.DeleteFunc(slices.Clone(ports), func(port int) bool { return port >= firstEphemeralPort }); len(fixed) > 0 {
+		return fixed
+	}
+	return ports
+}
 
-// probe finds the forwards that lead to web servers. It uses no proxy and follows no redirect.
-func probe(ctx context.Context, forwards []forward.Status, limit time.Duration) (list []Endpoint) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for _, f := range forwards {
-		if f.Protocol == ccloudvm.TCP && f.Guest != ccloudvm.SSHPort {
-			list = append(list, Endpoint{Status: f})
+// waitFor returns how long up should wait in all, given the present state of the awaited ports.
+func (vm VM) waitFor(list []Endpoint, awaited []int) time.Duration {
+	anyURL, silent, missing := false, false, awaited
+	for _, e := range list {
+		isAwaited := slices.Contains(awaited, e.Guest)
+		anyURL = anyURL || e.URL != "" && (isAwaited || e.Guest < firstEphemeralPort)
+		silent = silent || isAwaited && e.Active && e.URL == "" && !forward.IsServicePort(e.Guest)
+		missing = except(missing, []int{e.Guest})
+	}
+	switch {
+	case silent && !anyURL: // a server may listen long before it answers
+		return vm.firstURLPatience()
+	case silent || len(missing) > 0:
+		return vm.patience
+	case vm.Starting && !anyURL && len(awaited) == 0:
+		return vm.patience / 2
+	}
+	return 0
+}
+
+// forwards returns the TCP forwards that up may report.
+func (p *Project) forwards(ctx context.Context, vm VM, skip []int) ([]forward.Status, error) {
+	report, err := p.m.Ports(ctx, vm.Name)
+	return slices.DeleteFunc(report.Forwards, func(f forward.Status) bool {
+		return f.Protocol != ccloudvm.TCP || f.Guest == ccloudvm.SSHPort || f.Address.Is6() || slices.Contains(skip, f.Guest)
+	}), err
+}
+
+// keepOnLocalhost forwards the guest ports of forwards from localhost, also at later starts.
+func (p *Project) keepOnLocalhost(ctx context.Context, name string, forwards []forward.Status) error {
+	wanted := forward.ForLocalhost(forwards)
+	if len(wanted) == 0 {
+		return nil
+	}
+	got, release, err := p.m.OnLocalhost(ctx, name, wanted)
+	if err != nil {
+		return err
+	}
+	defer release()
+	r, err := p.m.Record(name)
+	if err != nil {
+		return err
+	}
+	for _, guest := range slices.Sorted(maps.Keys(r.Project.Localhost)) {
+		if got[guest] == 0 && guest < firstEphemeralPort && len(got) < forward.MaxLocalhost {
+			got[guest] = r.Project.Localhost[guest]
 		}
 	}
-	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}
-	var group sync.WaitGroup
-	for i, e := range list {
-		if e.Address.IsUnspecified() {
-			e.Address = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	if maps.Equal(got, r.Project.Localhost) {
+		return nil
+	}
+	return p.m.Amend(ctx, name, func(r *instance.Record) { r.Project.Localhost = got })
+}
+
+// endpoints names the forwards. With the key localhost, a port that is forwarded from there appears
+// only once: by a static forward if it has one.
+func (vm VM) endpoints(forwards []forward.Status) (list []Endpoint) {
+	best := map[int]forward.Status{}
+	for _, f := range forwards {
+		if had, found := best[f.Guest]; vm.Localhost && f.OnLocalhost() && f.Active && (!found || had.Auto) {
+			best[f.Guest] = f
 		}
-		url := "http://" + netip.AddrPortFrom(e.Address, uint16(e.Host)).String()
-		req, err := http.NewRequestWithContext(ctx, http.MethodHead, url, nil)
-		if err != nil || !e.Active {
+	}
+	for _, f := range forwards {
+		local, found := best[f.Guest]
+		if found && local != f {
 			continue
 		}
-		group.Go(func() {
-			if resp, err := transport.RoundTrip(req); err == nil {
-				resp.Body.Close()
-				// TLS servers answer 400. Daemons such as containerd answer 404 on a random port.
-				isDaemon := resp.StatusCode == http.StatusNotFound && e.Guest >= firstEphemeralPort
-				if resp.StatusCode != http.StatusBadRequest && !isDaemon {
-					list[i].URL, list[i].Code = url, resp.StatusCode
+		if f.Address.IsUnspecified() {
+			f.Address = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+		}
+		host := f.Address.String()
+		if found {
+			host = "localhost"
+		}
+		list = append(list, Endpoint{Status: f, At: net.JoinHostPort(host, strconv.Itoa(f.Host))})
+	}
+	return list
+}
+
+// probe sets the URLs of the endpoints that are web servers. It uses no proxy and follows no
+// redirect.
+func probe(ctx context.Context, list []Endpoint, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	// Development servers sign their own certificates, and the request carries nothing private.
+	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	try := func(e *Endpoint, scheme string) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodHead, scheme+netip.AddrPortFrom(e.Address, uint16(e.Host)).String(), nil)
+		if err != nil {
+			return
+		}
+		req.Host = e.At
+		if resp, err := transport.RoundTrip(req); err == nil {
+			resp.Body.Close()
+			e.URL, e.Code = scheme+e.At, resp.StatusCode
+		}
+	}
+	var group sync.WaitGroup
+	for i := range list {
+		if e := &list[i]; e.Active {
+			group.Go(func() {
+				if try(e, "http://"); e.URL == "" || e.Code == http.StatusBadRequest {
+					try(e, "https://")
 				}
-			}
-		})
+			})
+		}
 	}
 	group.Wait()
-	return list
 }

@@ -20,7 +20,7 @@ func TestProjectWithBothArchitectures(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
-	machines, err := LoadProject(t.Context(), Finder{}, filepath.Join(dir, "project.yaml"), Workspace{})
+	machines, err := LoadProject(t.Context(), Finder{}, filepath.Join(dir, "project.yaml"), nil, Workspace{})
 	require.NoError(t, err)
 	var got strings.Builder
 	for _, m := range machines {

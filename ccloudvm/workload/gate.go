@@ -21,7 +21,7 @@ type Gate interface {
 // harmless are the template names that reveal only what every guest is given anyway. Any other
 // name, including one that is added later, needs consent.
 var harmless = strings.Fields(`User UID GID PublicKey Hostname UUID HostIP Mounts Synced MountPath Networks
-	Arch Uname Packages PackageUpgrade GitUserName GitEmail HTTPProxy HTTPSProxy NoProxy
+	Arch Uname HostShare Packages PackageUpgrade GitUserName GitEmail HTTPProxy HTTPSProxy NoProxy
 	beginTask endTaskOk endTaskFail endTaskCheck message proxyVars proxyEnv`)
 
 func (s Source) builtIn() bool { return strings.HasPrefix(s.Origin, embeddedPrefix) }

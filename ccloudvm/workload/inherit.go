@@ -2,6 +2,7 @@ package workload
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -26,6 +27,11 @@ func inherit(parent, child ccloudvm.Spec) ccloudvm.Spec {
 		PerBoot:         slices.Concat(parent.PerBoot, child.PerBoot),
 		CacheIgnore:     union(parent.CacheIgnore, child.CacheIgnore),
 		VM:              inheritVM(parent.VM, child.VM),
+	}
+	if parent.Tools != nil || child.Tools != nil {
+		merged.Tools = ccloudvm.Tools{}
+		maps.Copy(merged.Tools, parent.Tools)
+		maps.Copy(merged.Tools, child.Tools)
 	}
 	// one image: its name, address and digest belong together
 	if child.BaseImage == "" && child.BaseImageURL == "" {

@@ -22,6 +22,10 @@ type Project struct {
 	GuestOnly []string `json:"guest_only"`
 	// Up are shell commands that run at every `ccloudvm up`.
 	Up []string `json:"up"`
+	// Localhost forwards the ports of servers from the host's localhost, too.
+	Localhost *bool `json:"localhost"`
+	// DevContainer is the path of a devcontainer.json whose container runs in the guest.
+	DevContainer string `json:"devcontainer"`
 }
 
 // projectKey is the schema of the key "project".
@@ -44,11 +48,14 @@ type Machine struct {
 	Workload *Workload
 }
 
-// LoadProject reads a project file once, and returns its machines in the order of the file.
-func LoadProject(ctx context.Context, finder Finder, file string, ws Workspace) ([]Machine, error) {
-	src, err := finder.readFile(file, file)
-	if err != nil {
-		return nil, err
+// LoadProject reads a project file once, and returns its machines in the order of the file. If text
+// is not nil, it stands in for the file's contents.
+func LoadProject(ctx context.Context, finder Finder, file string, text []byte, ws Workspace) (_ []Machine, err error) {
+	src := Source{Ref: file, Origin: file, Text: text}
+	if text == nil {
+		if src, err = finder.readFile(file, file); err != nil {
+			return nil, err
+		}
 	}
 	native := ws
 	native.Arch = arch.Host().Name
@@ -96,6 +103,7 @@ func loadMachine(ctx context.Context, finder Finder, top *level, file, name stri
 		return loadMachine(ctx, finder, top, file, name, ws)
 	}
 	own.GuestOnly = union(top.project.GuestOnly, own.GuestOnly)
+	own.Localhost, own.DevContainer = cmp.Or(own.Localhost, top.project.Localhost), cmp.Or(own.DevContainer, top.project.DevContainer)
 	if _, said := l.origins["up"]; !said && own.Up == nil {
 		own.Up = top.project.Up
 	}
@@ -139,6 +147,9 @@ func (c *checker) project(path string, p Project) {
 		if strings.TrimSpace(line) == "&" || strings.ContainsRune(line, 0) {
 			c.fail(fmt.Sprintf("%s.up[%d]", path, i), "must be a shell command, not %q", line)
 		}
+	}
+	if file := p.DevContainer; file != "" && (!filepath.IsLocal(file) || !strings.HasSuffix(file, "devcontainer.json")) {
+		c.fail(path+".devcontainer", "must be a file inside the project, such as .devcontainer/devcontainer.json, not %q", file)
 	}
 	dirs := p.GuestOnly
 	for i, dir := range dirs {

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"regexp"
@@ -34,6 +35,8 @@ const NoNetwork = "none"
 var (
 	digestPattern  = regexp.MustCompile(`^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$`)
 	packagePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]*$`)
+	toolPattern    = regexp.MustCompile(`^[a-z][a-zA-Z0-9:@/._-]*$`)
+	versionPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._+-]*$`)
 	tagPattern     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,30}$`)
 	formatPattern  = regexp.MustCompile(`^[a-z0-9]+$`)
 	networkPattern = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,29}[a-z0-9])?$`) // part of a domain
@@ -61,6 +64,13 @@ func checkLists(spec ccloudvm.Spec, origins map[string]Position) Problems {
 	c := checker{origins: origins}
 	for i, name := range spec.Packages {
 		c.packageName(i, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(spec.Tools)) {
+		if version := spec.Tools[name]; !toolPattern.MatchString(name) {
+			c.fail("tools."+name, "must be the name of a tool of mise, such as node or npm:pnpm")
+		} else if !versionPattern.MatchString(version) {
+			c.fail("tools."+name, "must be a version or its beginning, such as 24, or latest, not %q", version)
+		}
 	}
 	for i, name := range spec.Images {
 		if name != ccloudvm.ImageTiny {

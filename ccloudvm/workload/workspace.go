@@ -34,6 +34,14 @@ type Workspace struct {
 	Checkout string
 	// of the guest: amd64 or arm64. [Load] takes it as the user's request, which may be empty.
 	Arch string
+	// the size that suits a development VM on this host
+	HostShare Size
+}
+
+// Size is the number of CPUs and the memory of a machine.
+type Size struct {
+	CPUs   int `json:"cpus"`
+	MemMiB int `json:"mem_mib"`
 }
 
 // Mount is a share as a template sees it: its Path is that in the guest.

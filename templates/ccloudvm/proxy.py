@@ -334,7 +334,8 @@ def apply(text: str) -> None:
         ENVIRONMENT,
         assignments('%s="%s"', proxy)
         + compose_lines(services)
-        + ['%s="%s"' % pair for pair in bundles.items()],
+        + ['%s="%s"' % pair for pair in bundles.items()]
+        + ["%s='%s'" % pair for pair in settings.get("mirrors", {}).items()],
         lambda line: r"^\s*(export\s+)?(?i:%s)=" % line.split("=")[0],
     )
     if on and exists("/etc/sudoers.d") and not exists(SUDOERS):

@@ -33,10 +33,10 @@ stop() {
   done
 }
 
-# begin VM SECONDS ID... stops what an interrupted up left running, and all servers but these.
+# begin VM SECONDS LONG ID... stops what an interrupted up left running, and all servers but these.
 begin() {
-  _vm=$1 _patience=$2 _deadline=
-  shift 2
+  _vm=$1 _patience=$2 _long=$3 _since=
+  shift 3
   stop up
   # On a full disk, servers would start without their pid files and logs.
   printf %16384s '' 2> /dev/null > "$_dir/up.probe" || exit
@@ -46,7 +46,7 @@ begin() {
   for _file in "$_dir"/*.pid; do
     _id=${_file##*/} && _id=${_id%.pid}
     case " up $* " in *" $_id "*) continue; esac
-    ! running "$_id" || echo "$_vm: stopping an outdated server" >&2
+    ! running "$_id" || echo "$_vm: stopping a server" >&2
     stop "$_id"
     rm -f "$_dir/$_id".*
   done
@@ -94,14 +94,26 @@ ports() {
   [ -n "$_ports" ] && echo "$_ports"
 }
 
-# await NUMBER ID waits until a new server listens or ends. All servers share one deadline.
+any_listens() {
+  for _file in "$_dir"/*.pid; do
+    _id=${_file##*/}
+    ! { running "${_id%.pid}" && ports > /dev/null; } || return 0
+  done
+  return 1
+}
+
+# await NUMBER ID waits until a new server listens or ends. All servers share one deadline, which is
+# the long one while none of them listens.
 await() {
   [ ! -e "$_dir/$2.awaited" ] || return 0
   now
-  : "${_deadline:=$((_now + _patience))}"
+  : "${_since:=$_now}"
   while running "$2" && ! ports; do
     now
-    [ "$_now" -lt "$_deadline" ] || { echo "silent $1"; break; }
+    if [ $((_now - _since)) -ge "$_long" ] || { [ $((_now - _since)) -ge "$_patience" ] && any_listens; }; then
+      ! running "$2" || ports || echo "silent $1"
+      break
+    fi
     sleep 0.5
   done
   : > "$_dir/$2.awaited"
@@ -116,4 +128,75 @@ check() {
   tail -n 20 "$_dir/$2.log" >&2
   echo "failed $1 $_status"
   exit
+}
+
+# container_ids [FLAG...] lists the containers of Compose's services.
+container_ids() { docker ps -q --filter label=com.docker.compose.oneoff=False "$@" 2> /dev/null; }
+
+# containers prints a line for each: new or old, name, state, exit status, health and ports. A new
+# one has started since up began.
+containers() {
+  _began=$(date -ur "$_dir/up.pid" +%Y-%m-%dT%H:%M:%S.%N)
+  container_ids --all | xargs -r docker inspect --format '
+    {{- if gt .State.StartedAt "'"$_began"'"}}new{{else}}old{{end}} {{slice .Name 1}} {{.State.Status}}
+    {{- ""}} {{.State.ExitCode}} {{with index .State "Health"}}{{.Status}}{{else}}none{{end}}
+    {{- range .NetworkSettings.Ports}}{{range .}} {{.HostPort}}{{end}}{{end}}'
+}
+
+# await_containers waits until the new containers have run for a moment and are healthy, and reports
+# their ports. Compose's --wait would fail for a service that does a job and exits with 0.
+await_containers() {
+  now
+  _start=$_now
+  while _list=$(containers) && now; do
+    case $_list in
+    *' running 0 starting'*) _limit=$((30 * _patience)) ;;
+    *' restarting '*) _limit=$_patience ;;
+    new* | *"
+new "*) _limit=$((_patience / 4)) ;;
+    *) _limit=0 ;;
+    esac
+    [ $((_now - _start)) -lt "$_limit" ] || break
+    sleep 1
+  done
+  echo "$_list" | while read -r _age _ _ _ _ _ports; do
+    for _port in $_ports; do [ "$_age" = old ] || echo "port $_port"; done
+  done
+}
+
+# check_containers reports the first container that has failed.
+check_containers() {
+  containers | while read -r _age _name _state _status _health _; do
+    case "$_age $_state $_status $_health" in
+    *' running 0 unhealthy') _how='is unhealthy' ;;
+    *' running 0 starting') _how='has not passed its health check' ;;
+    'new exited '[1-9]* | *' restarting '[1-9]*) _how="exited with status $_status" ;;
+    *) continue ;;
+    esac
+    docker logs --tail 20 "$_name" >&2
+    echo "container $_name $_how"
+    break
+  done
+}
+
+restart_containers() {
+  echo "$_vm: restarting the containers" >&2
+  { container_ids; docker ps -q --filter label=devcontainer.local_folder; } | sort -u | xargs -r docker restart > /dev/null
+}
+
+# logs true|false prints the end of each server's and container's output, and follows it if true.
+logs() {
+  _follow=$1 _projects=$(docker compose ls --all --quiet 2> /dev/null)
+  trap 'trap - TERM; kill 0' TERM HUP
+  for _project in $_projects; do
+    docker compose --project-name "$_project" logs --tail 200 --follow="$_follow" &
+  done
+  cd "$_dir" && set -- ????????.log
+  if [ -e "$1" ]; then
+    if $_follow; then tail -n 200 -F "$@" 2> /dev/null; else tail -n 200 "$@"; fi &
+  elif [ -z "$_projects" ]; then
+    echo 'ccloudvm: `ccloudvm up` has started no server in this VM' >&2
+    exit 3
+  fi
+  wait
 }

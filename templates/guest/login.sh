@@ -6,8 +6,8 @@
 ccloudvm_path=$PATH:$HOME/.local/bin:
 command eval "$(
   {
-    cd && "${SHELL:-/bin/sh}" -l -c \
-      'exec /bin/sh -c "unset PWD OLDPWD; export -p; printf umask\ ; umask; echo ccloudvm-end" >&9'
+    cd && CCLOUDVM_WORKDIR=$OLDPWD "${SHELL:-/bin/sh}" -l -c \
+      'exec /bin/sh -c "unset PWD OLDPWD CCLOUDVM_WORKDIR; export -p; printf umask\ ; umask; echo ccloudvm-end" >&9'
   } 9>&1 < /dev/null > /dev/null 2>&1 |
     while IFS= read -r line && [ "$line" != ccloudvm-end ]; do printf '%s\n' "$line"; done
 )"

@@ -1,0 +1,55 @@
+package project
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+)
+
+// equip gives a running guest its bind mounts, and the packages and tools that have changed since
+// its creation. The servers, which may be using the directories, stop only after the installation.
+func (p *Project) equip(ctx context.Context, vm *VM, packages []string, o Options) error {
+	r, err := p.m.Record(vm.Name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := limited(ctx, "the installation")
+	defer cancel()
+	client, err := p.m.Enter(ctx, r.Name)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	began := time.Now()
+	if err := install(ctx, client, r, packages, o); err != nil {
+		for _, refusal := range p.m.Layout.EgressLog(r.Name).Since(began) {
+			o.Say("warning: %s", refusal)
+		}
+		return instance.EndedBy(ctx, err, "packages")
+	}
+	if err := vm.stopServers(ctx, o); err != nil {
+		return err
+	}
+	if err := instance.SetBinds(ctx, client, r.User, r.Project.Binds); err != nil {
+		return err
+	}
+	return p.m.Amend(ctx, r.Name, func(r *instance.Record) { r.Project.Pending = false })
+}
+
+func install(ctx context.Context, client *guest.Client, r *instance.Record, packages []string, o Options) error {
+	if len(packages) > 0 {
+		o.Say("%s: installing what is missing of %s", r.Name, strings.Join(packages, ", "))
+		if _, err := instance.AsRoot(ctx, client, "packages.sh", nil, packages...); err != nil {
+			return ccloudvm.GuestError(err, "cannot install the packages of %s in %s: %v", File, r.Name, err)
+		}
+	}
+	if !r.Project.Retooled {
+		return nil
+	}
+	o.Say("%s: installing what is missing of %s", r.Name, strings.Join(append([]string{"mise"}, r.Spec.Tools.List()...), ", "))
+	return instance.InstallTools(ctx, client, r.Spec.Tools)
+}

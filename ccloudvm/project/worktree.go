@@ -1,0 +1,89 @@
+package project
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+)
+
+// This file reads git's layout itself, because git would run programs that a guest has configured.
+
+// A workTree is a checkout of a git repository.
+type workTree struct {
+	top    string // the directory with .git
+	common string // the repository, which all of its worktrees share
+	own    string // the directory of a linked worktree in the repository; empty for the main one
+}
+
+// findWorkTree returns the checkout that contains dir. Outside one, the result is zero.
+func findWorkTree(dir string) workTree {
+	for ; filepath.IsAbs(dir) && dir != "/"; dir = filepath.Dir(dir) {
+		if _, err := os.Lstat(filepath.Join(dir, ".git")); err != nil {
+			continue
+		}
+		if own := pathIn(dir, ".git", "gitdir: "); filepath.Base(filepath.Dir(own)) == "worktrees" {
+			return workTree{dir, filepath.Dir(filepath.Dir(own)), own}
+		}
+		return workTree{top: dir, common: filepath.Join(dir, ".git")}
+	}
+	return workTree{}
+}
+
+// pathIn returns the path that follows a prefix in a file of dir, or "".
+func pathIn(dir, name, prefix string) string {
+	path, found := strings.CutPrefix(strings.TrimRight(readIn(dir, name), "\r\n"), prefix)
+	if !found || path == "" {
+		return ""
+	}
+	if filepath.IsAbs(path) {
+		return filepath.Clean(path)
+	}
+	return filepath.Join(dir, path)
+}
+
+// readIn returns the beginning of a regular file, or "". It follows no link out of dir.
+func readIn(dir, name string) string {
+	g := gate{dir: dir, ask: func([]string) error { return os.ErrPermission }}
+	file, err := g.Open(filepath.Join(dir, name))
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	text, _ := io.ReadAll(io.LimitReader(file, 1<<20))
+	return string(text)
+}
+
+// mountRepository mounts the repository of a linked worktree, if the user agrees. Without it, all
+// but git works in the guest, so a refusal is no error.
+func (p *Project) mountRepository(machines []machine, o Options) {
+	w := findWorkTree(p.Dir)
+	// The guest can rewrite .git, so the repository must name this worktree in turn.
+	if w.own == "" || w.top != p.Dir || inside(p.Dir, w.common) || pathIn(w.own, "gitdir", "") != filepath.Join(p.Dir, ".git") {
+		return
+	}
+	covers := func(m ccloudvm.Mount) bool { return inside(m.InGuest(), w.common) }
+	if slices.ContainsFunc(machines[0].link.Applied.VM.Mounts, covers) {
+		return
+	}
+	request := fmt.Sprintf("read and write the git repository %q, including its hooks", w.common)
+	switch r := p.vm(machines[0].Name); {
+	case r != nil && slices.Contains(r.Project.Granted, request):
+	case r != nil && slices.ContainsFunc(except(r.Spec.VM.Mounts, r.Project.Applied.VM.Mounts), covers):
+		return
+	case !o.Offer("For git to work in this worktree's VM, the guest must "+request+".", r == nil):
+		p.notes = append(p.notes, "git does not work in this worktree's VM: `ccloudvm up --trust` lets the guest "+request+".")
+		return
+	}
+	for i := range machines {
+		m := &machines[i]
+		vm := &m.Workload.Spec.VM
+		fast := slices.ContainsFunc(vm.Mounts, func(m ccloudvm.Mount) bool { return m.Virtiofs })
+		vm.Mounts = append(vm.Mounts, ccloudvm.Mount{Tag: ccloudvm.PathTag + "git", Path: w.common, Virtiofs: fast})
+		m.link.Applied.VM.Mounts, m.link.Granted = vm.Mounts, append(slices.Clone(m.link.Granted), request)
+	}
+}
