@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -33,7 +34,10 @@ type developer struct {
 }
 
 func newDeveloper(t testing.TB) *developer {
-	require.Command(t, "micromamba", "git")
+	require.Command(t, "git")
+	if _, err := exec.LookPath("micromamba"); err != nil || runtime.GOARCH != "amd64" { // Debian has no package of it
+		t.Skip("micromamba for amd64 is not installed (needed to fill the mirror of toolchains)")
+	}
 	cache, err := os.UserCacheDir()
 	require.NoError(t, err)
 	d := &developer{binary: build(t), mirror: filepath.Join(cache, "ciao-test-mirror")}

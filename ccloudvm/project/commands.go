@@ -121,16 +121,15 @@ func (vm *VM) run(ctx context.Context, binds []instance.Bind, o Options) error {
 		calls = append(calls, "restart_containers")
 	}
 	for i, c := range vm.commands {
-		if c.server == "" {
+		switch {
+		case c.composes():
+			calls = append(calls, guest.Quote("run", strconv.Itoa(i), c.text, "check_containers"), "await_containers")
+		case c.server == "":
 			calls = append(calls, guest.Quote("run", strconv.Itoa(i), c.text))
-		} else {
-			calls = append(calls, guest.Quote("serve", c.server, c.text))
-		}
-		if c.server != "" && !o.Restart {
-			begin = append(begin, c.server)
-		}
-		if c.composes() {
-			calls = append(calls, "await_containers")
+		default:
+			if calls = append(calls, guest.Quote("serve", c.server, c.text)); !o.Restart {
+				begin = append(begin, c.server)
+			}
 		}
 	}
 	return vm.call(ctx, slices.Concat([]string{guest.Quote(begin...)}, calls, vm.eachServer("await"), vm.eachServer("check")), o)

@@ -56,14 +56,14 @@ begin() {
 # shellcheck disable=SC3013
 bound() { [ "$1" -ef "$2" ] || { echo unbound; exit; }; }
 
-# run NUMBER COMMAND waits for a command. Its output goes through a file, so that a daemon that it
-# leaves behind does not keep the SSH session open.
+# run NUMBER COMMAND [CHECK] waits for a command. If that fails, CHECK may report the cause. The output
+# goes through a file, so that a daemon that it leaves behind does not keep the SSH session open.
 run() {
   printf '%s$ %s\n' "$_vm" "$2" >&2
   : > "$_dir/up.log"
   sh -ec "$2" < /dev/null >> "$_dir/up.log" 2>&1 9>&- &
   tail -c +1 -s 0.05 --pid $! -f "$_dir/up.log" >&2
-  wait $! || { echo "failed $1 $?"; exit; }
+  wait $! || { _status=$?; ${3-}; echo "failed $1 $_status"; exit; }
 }
 
 # serve ID COMMAND starts a server unless it is running. The session's leader outlives the command,
@@ -169,7 +169,7 @@ check_containers() {
   containers | while read -r _age _name _state _status _health _; do
     case "$_age $_state $_status $_health" in
     *' running 0 unhealthy') _how='is unhealthy' ;;
-    *' running 0 starting') _how='has not passed its health check' ;;
+    *' running 0 starting') echo "warning: $_name has not passed its health check yet" >&2; continue ;;
     'new exited '[1-9]* | *' restarting '[1-9]*) _how="exited with status $_status" ;;
     *) continue ;;
     esac
