@@ -153,7 +153,7 @@ func (d *detector) compose() {
 			start += " " + strings.Join(started, " ")
 		}
 		if !slices.ContainsFunc(started, func(name string) bool { return s.services[name].hasPorts }) {
-			d.comment("To reach %s from outside Compose, add `ports` in %s.", strings.Join(started, ", "), file)
+			d.note("%s publishes no port of %s; add `ports` there, so that the checkout can connect.", file, strings.Join(started, ", "))
 		}
 	}
 	d.addPackages(dockerPackages...)
@@ -187,26 +187,4 @@ func (d *detector) composeProblem(s *stack, services []string) string {
 		return "needs " + s.external
 	}
 	return problem
-}
-
-// needEnvFile notes a missing file of variables, and returns the reason to leave out its user.
-func (d *detector) needEnvFile(user, name string) string {
-	if d.first(".", name) != "" {
-		return ""
-	}
-	remedy := "create it"
-	if sample := d.sampleOf(name); safeName.MatchString(sample) && safeName.MatchString(name) {
-		remedy = "run `cp " + shellWord(sample) + " " + shellWord(name) + "`"
-	}
-	d.note("%s is not started, because %s is missing; %s, and uncomment the command if you have a ccloudvm.yaml.", user, name, remedy)
-	return "needs " + name
-}
-
-func (d *detector) sampleOf(name string) string {
-	var samples []string
-	base := path.Base(name)
-	for _, word := range []string{"example", "sample", "template", "dist", "default"} {
-		samples = append(samples, base+"."+word, base+"-"+word, base+"_"+word, word+base, strings.TrimPrefix(base, ".")+"."+word)
-	}
-	return d.first(path.Dir(name), samples...)
 }

@@ -55,6 +55,7 @@ type detector struct {
 	options  Options
 	listings map[string][]fs.DirEntry
 	unread   int             // how many more bytes may be read
+	visited  int             // how many directory entries were searched
 	projects []string        // the directories with a manifest, parents first
 	members  map[string]bool // the manifests that a workspace's root installs
 }
@@ -95,10 +96,12 @@ func (d *detector) detect() {
 			}
 		}
 	}
+	d.nodeFromDockerfile()
 	d.leaveOutSideProjects()
 	d.devScript(hasDevTask)
 	d.leaveOut(miseProblem, func(command) bool { return true })
 	d.compose()
+	d.checkSettings()
 }
 
 func (d *detector) findDevContainer() string {

@@ -21,12 +21,16 @@ import (
 const (
 	maxFileSize  = 1 << 20
 	maxTotalSize = 32 << 20
-	maxEntries   = 2000 // of one directory
+	maxEntries   = 2000   // of one directory
+	maxVisits    = 50_000 // of entries, in all searches for directories
 )
 
 // safeName matches the names that may be used in the file. They cannot be options or template
 // actions, and only their spaces need quoting in a shell.
 var safeName = lazyregexp.New(`^[\pL\pN_.][\pL\pM\pN_.@+/ -]{0,199}$`)
+
+// needsUTF8 lists the extensions of the files that npm, uv or mise cannot read in UTF-16.
+var needsUTF8 = []string{".json", ".toml", ".python-version", ".tool-versions"}
 
 // list returns the first entries of a directory, sorted by name.
 func (d *detector) list(dir string) []fs.DirEntry {
@@ -55,6 +59,9 @@ func (d *detector) isDir(name string) bool {
 // subdirectories omits symbolic links and unsafe names.
 func (d *detector) subdirectories(dir string) (names []string) {
 	for _, entry := range d.list(dir) {
+		if d.visited++; d.visited > maxVisits {
+			break
+		}
 		if name := path.Join(dir, entry.Name()); entry.IsDir() && safeName.MatchString(name) {
 			names = append(names, name)
 		}
@@ -124,6 +131,10 @@ func (d *detector) parse(name string, parser func(text string) error) (problem s
 			text = strings.ToValidUTF8(string(data), "?")
 		}
 		err = parser(text)
+	}
+	if err == nil && slices.Contains(data, 0) && slices.Contains(needsUTF8, path.Ext(name)) {
+		d.note("%s has an encoding that its tools reject; save it as UTF-8.", name)
+		return name + " is not UTF-8"
 	}
 	if err == nil {
 		return ""

@@ -130,7 +130,7 @@ func (d *detector) php(dir string) {
 	}
 	d.add(installing, dir, "composer install --no-interaction", problem)
 	if d.first(dir, "artisan") != "" {
-		d.add(serving, dir, "php artisan serve &", cmp.Or(problem, d.needEnvFile("Laravel", path.Join(dir, ".env"))))
+		d.add(serving, dir, "php artisan serve &", problem)
 	} else if d.first(dir, "public/index.php") != "" {
 		d.add(serving, dir, "php -S localhost:8000 -t public &", problem)
 	}
@@ -184,4 +184,11 @@ func (d *detector) dotnet(dir string) {
 func (d *detector) elixir(dir string) {
 	d.need("erlang")
 	d.require("elixir", submatch(mixElixir, d.text(dir, "mix.exs")), path.Join(dir, "mix.exs"))
+	if d.first(dir, "mix.lock") == "" {
+		return
+	}
+	d.add(installing, dir, "mix local.hex --force --if-missing && mix deps.get --check-locked", "")
+	if strings.Contains(d.text(dir, "config/dev.exs"), ".Endpoint") {
+		d.add(serving, dir, "mix phx.server &", "")
+	}
 }

@@ -17,7 +17,7 @@ var (
 		`^(node_modules|vendor|third[-_]?party|deps|v?env|target|dist|build|tmp|contrib|scripts?|hack|ci|` +
 		`docker|playwright|cypress|fuzz|android|ios)$`)
 	groupDir       = lazyregexp.New(`^(apps|packages|services|src)$`)
-	applicationDir = lazyregexp.New(`(?i)(^|[-_.])(front-?end|back-?end|web|webapp|webui|ui|client|server|api|app|src)($|[-_.])`)
+	applicationDir = lazyregexp.New(`(?i)(^|[-_.])(front-?end|back-?end|web|webapp|webui|ui|client|server|api|app|src|assets)($|[-_.])`)
 )
 
 // findProjects looks for manifests at the top, one level below, and in directories such as apps.
@@ -25,6 +25,9 @@ func (d *detector) findProjects() {
 	queue := []string{"."}
 	for i := 0; i < min(len(queue), maxDirectories); i++ {
 		dir := queue[i]
+		if dir != "." && d.first(dir, "docusaurus.config.js", "docusaurus.config.ts", "mkdocs.yml") != "" && !applicationDir.MatchString(dir) {
+			continue
+		}
 		if slices.ContainsFunc(languages, func(l language) bool { return d.first(dir, l.manifests...) != "" }) {
 			d.projects = append(d.projects, dir)
 		}
@@ -41,7 +44,8 @@ func isAuxiliary(dir string) bool {
 // leaveOutSideProjects keeps `up` from failing in a directory that the application does not need.
 func (d *detector) leaveOutSideProjects() {
 	isMain := func(dir string) bool {
-		return dir == "." || applicationDir.MatchString(path.Base(dir)) || d.first(dir, "manage.py") != ""
+		return dir == "." || applicationDir.MatchString(path.Base(dir)) || d.first(dir, "manage.py") != "" ||
+			d.members[path.Join(dir, "package.json")] && path.Dir(dir) == "."
 	}
 	if slices.ContainsFunc(d.projects, isMain) {
 		d.leaveOut("may not be part of the application", func(c command) bool { return !isMain(c.dir) })

@@ -38,6 +38,9 @@ var (
 	lockFormat = lazyregexp.New(`(?m)^(?:lockfileVersion:|__metadata:\s+version:) ['"]?(\d+)`)
 	// lockReaders are the releases that accept an old format of lock file unchanged.
 	lockReaders   = map[string]string{"pnpm 5": "7", "pnpm 6": "8", "yarn 4": "2", "yarn 5": "3", "yarn 6": "3"}
+	runsBuild     = lazyregexp.New(`\b(build|dist)/`)
+	webScript     = lazyregexp.New(`\b(vite|next|nuxt|astro|remix) dev\b|^vite($| -)`)
+	nodeImage     = lazyregexp.New(`(?m)^FROM (?:--\S+ )?node:(\d\d)\b`)
 	desktopScript = lazyregexp.New(`\b(electron|tauri|expo|react-native)\b`)
 )
 
@@ -63,14 +66,26 @@ func (d *detector) node(dir string) {
 		if manager == "pnpm" && len(members) <= maxMemberMounts { // the others hoist packages to the root
 			d.keepInGuest(path.Join(member, "node_modules"))
 		}
-		if !isAuxiliary(member) && applicationDir.MatchString(path.Base(member)) {
-			var manifest packageJSON
-			broken := d.parse(path.Join(member, "package.json"), asJSON(&manifest))
+		if isAuxiliary(member) {
+			continue
+		}
+		var manifest packageJSON
+		broken := d.parse(path.Join(member, "package.json"), asJSON(&manifest))
+		if applicationDir.MatchString(path.Base(member)) || path.Dir(member) != "packages" && webScript.MatchString(manifest.Scripts["dev"]) {
 			d.nodeVersion(member, manifest)
 			if !started {
 				d.nodeServer(member, manager, manifest, cmp.Or(problem, broken))
 			}
 		}
+	}
+}
+
+// nodeFromDockerfile takes Node's version from the repository's image if nothing else gives one.
+func (d *detector) nodeFromDockerfile() {
+	others := slices.DeleteFunc(slices.Clone(d.requirements), func(r requirement) bool { return r.tool != "node" })
+	if len(others) > 0 && !slices.ContainsFunc(others, func(r requirement) bool { return r.text != "" }) {
+		file := d.first(".", "Dockerfile", "docker/Dockerfile")
+		d.require("node", submatch(nodeImage, d.text(".", file)), file)
 	}
 }
 
@@ -144,7 +159,11 @@ func (d *detector) nodeWorkspace(dir string, manifest packageJSON) []string {
 
 // nodeServer adds the script that starts a package, and reports whether there is one.
 func (d *detector) nodeServer(dir, manager string, manifest packageJSON, problem string) bool {
-	for _, name := range []string{"dev", "start:dev", "start"} {
+	names := []string{"dev", "start:dev", "start"}
+	if runsBuild.MatchString(manifest.Scripts["dev"]) {
+		names = slices.Insert(names, 0, "dev:watch")
+	}
+	for _, name := range names {
 		script := manifest.Scripts[name]
 		if script == "" {
 			continue

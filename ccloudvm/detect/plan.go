@@ -85,7 +85,7 @@ func (p *plan) render() (string, error) {
 	tools := p.tools() // may add comments
 	var comments []string
 	for _, text := range p.comments {
-		comments = append(comments, wrap(text)...)
+		comments = append(comments, strings.Split(strings.ReplaceAll(text, "; ", ";\n  "), "\n")...)
 	}
 	return templates.Render("ccloudvm/project.yaml", map[string]any{
 		"Tools":        tools,
@@ -98,11 +98,8 @@ func (p *plan) render() (string, error) {
 	})
 }
 
-var (
-	// needsQuotes matches the safe names that YAML may not read as the same string.
-	needsQuotes = lazyregexp.New(`(?i)^[._]*\d| |^(y|n|yes|no|on|off|true|false|null|\.inf|\.nan|[._]+)$`)
-	commentLine = lazyregexp.New(`\S.{0,96}( |$)|\S+`)
-)
+// needsQuotes matches the safe names that YAML may not read as the same string.
+var needsQuotes = lazyregexp.New(`(?i)^[._]*\d| |^(y|n|yes|no|on|off|true|false|null|\.inf|\.nan|[._]+)$`)
 
 // yamlNames returns safe names as the sorted items of a flow sequence.
 func yamlNames(names ...string) string {
@@ -131,14 +128,6 @@ func sanitize(text string) string {
 		}
 		return r
 	}, clip.Runes(text, 400)), "{{", "??")
-}
-
-func wrap(text string) []string {
-	lines := commentLine.FindAllString(text, -1)
-	for i := range lines {
-		lines[i] = strings.TrimSpace(lines[i])
-	}
-	return lines
 }
 
 func appendNew[T comparable](list []T, values ...T) []T {

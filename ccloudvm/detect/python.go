@@ -37,7 +37,7 @@ func (d *detector) python(dir string) {
 	var manifest pyproject
 	problem := d.parse(file, asTOML(&manifest))
 	d.require("uv", manifest.Tool.UV.RequiredVersion, file)
-	d.versionFiles("python", dir, ".python-version")
+	problem = cmp.Or(problem, d.versionFiles("python", dir, ".python-version"))
 	if manifest.Project != nil {
 		d.require("python", manifest.Project.RequiresPython, file)
 	}
@@ -56,7 +56,7 @@ func (d *detector) python(dir string) {
 		problem = cmp.Or(problem, d.commands[top].leftOut)
 	} else if install != "" || isDjango {
 		if !strings.HasPrefix(install, "uv sync") {
-			d.add(installing, dir, "uv venv --quiet --allow-existing", problem)
+			d.add(installing, dir, "test -e .venv/bin/python || uv venv --allow-existing", problem)
 		}
 		d.add(installing, dir, cmp.Or(install, "uv pip install django"), problem)
 		d.keepInGuest(path.Join(dir, venv))

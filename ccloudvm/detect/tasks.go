@@ -30,10 +30,7 @@ func (d *detector) mise() (hasDevTask bool, problem string) {
 				return nil
 			}
 		}
-		if broken := d.parse(file, parser); broken != "" {
-			problem = broken
-			continue
-		}
+		problem = cmp.Or(problem, d.parse(file, parser))
 		for _, name := range slices.Sorted(maps.Keys(config.Tools)) {
 			tool, versions := cmp.Or(toolAliases[name], name), items(config.Tools[name])
 			known := releases[tool] != nil && len(versions) > 0 && !strings.Contains(shortForm(versions[0], "version"), "{{")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/Masterminds/semver/v3"
@@ -45,10 +46,12 @@ var nodeCodeNames = map[string]string{
 
 var (
 	// anyVersion matches the ways to ask for a current release.
-	anyVersion = lazyregexp.New(`^(|\*|lts|lts/\*|latest|stable|current|node|system|default)$`)
+	anyVersion = lazyregexp.New(`(?i)^(|\*|lts|lts/\*|latest|stable|current|node|system|default)$`)
 	// pinnedVersion matches a release, a prefix of releases, or a named build.
-	pinnedVersion = lazyregexp.New(`^(\d+(\.\d+){0,3}([-+a-w][\w.+-]{0,30})?|nightly|beta|[a-z][a-z-]{2,20}\d[\w.+-]{0,30})$`)
-	versionPrefix = lazyregexp.New(`^(?:v|ruby-|c?python[-@]?|prefix:)(\d)`)
+	pinnedVersion = lazyregexp.New(`^(\d+(\.\d+){0,3}(t|-?(a|b|rc|alpha|beta|preview|otp)[.-]?\d+|\+[\w.]+)?|nightly|beta|` +
+		`(nightly|beta|pypy|jruby|truffleruby|temurin|corretto|zulu|liberica|graalvm|(adopt)?openjdk)[a-z-]*\d[\w.+-]*)$`)
+	// decoration matches what version managers allow around a version.
+	decoration    = lazyregexp.New(`^(?:[vV]|ruby-|c?python[-@]?|prefix:)(\d)|-?p\d+$|@[a-z][\w-]*$`)
 	versionNumber = lazyregexp.New(`\d{1,9}(\.\d{1,9}){0,2}`)
 	// compatibleMinor matches Python's ~=3.9 and Ruby's ~> 3.1, which allow later minor releases.
 	compatibleMinor = lazyregexp.New(`~[=>]\s*(\d+\.\d+\s*(,|$))`)
@@ -87,8 +90,8 @@ func (p *plan) need(tool string) { p.require(tool, "", "") }
 
 // require adds a tool at the version or range that a source gives. Earlier sources take precedence.
 func (p *plan) require(tool, version, source string) {
-	text := versionPrefix.ReplaceAllString(strings.ToLower(strings.TrimSpace(version)), "$1")
-	r := requirement{tool: tool, source: source, text: cmp.Or(nodeCodeNames[text], text)}
+	text := decoration.ReplaceAllString(strings.TrimSpace(version), "$1")
+	r := requirement{tool: tool, source: source, text: cmp.Or(nodeCodeNames[strings.ToLower(text)], text)}
 	switch {
 	case anyVersion.MatchString(r.text):
 	case len(r.text) <= 64 && pinnedVersion.MatchString(r.text):
@@ -102,19 +105,20 @@ func (p *plan) require(tool, version, source string) {
 	p.requirements = append(p.requirements, r)
 }
 
-// versionFiles reads files such as .nvmrc, in dir and at the top.
-func (d *detector) versionFiles(tool, dir string, names ...string) {
+// versionFiles reads files such as .nvmrc, in dir and at the top. Its result is like parse's.
+func (d *detector) versionFiles(tool, dir string, names ...string) (problem string) {
 	for _, dir := range appendNew([]string{dir}, ".") {
 		for _, name := range names {
 			name = path.Join(dir, name)
-			d.parse(name, func(text string) error {
+			problem = cmp.Or(problem, d.parse(name, func(text string) error {
 				if lines := contentLines(text); len(lines) > 0 {
 					d.require(tool, strings.Trim(lines[0], `"'`), name)
 				}
 				return nil
-			})
+			}))
 		}
 	}
+	return problem
 }
 
 // contentLines returns the lines that are not empty, without # comments.
@@ -140,12 +144,8 @@ func (p *plan) resolve(tool string) (version, source string) {
 		if r.pinned {
 			pins = append(pins, r.text)
 		}
-		for _, number := range versionNumber.FindAllString(r.text, 8) {
-			parts := strings.Split(number, ".")
-			if !strings.Contains(releases[tool][0], ".") {
-				mentioned = appendNew(mentioned, parts[0])
-			}
-			mentioned = appendNew(mentioned, strings.Join(parts[:min(2, len(parts))], "."), number)
+		for _, number := range versionNumber.FindAllString(r.text, 12) {
+			mentioned = appendNew(mentioned, releasesNear(tool, number)...)
 		}
 	}
 	candidates := slices.Concat(pins, releases[tool], mentioned)
@@ -167,6 +167,22 @@ func (p *plan) resolve(tool string) (version, source string) {
 			unmet[0].source, tool, unmet[0].text, version, source)
 	}
 	return version, source
+}
+
+// releasesNear returns the prefixes of a range's bound, and then the release before it.
+func releasesNear(tool, bound string) (near []string) {
+	parts := strings.Split(bound, ".")
+	for n := range parts {
+		if n > 0 || !strings.Contains(releases[tool][0], ".") {
+			near = append(near, strings.Join(parts[:n+1], "."))
+		}
+	}
+	for n, part := range slices.Backward(parts) {
+		if number, _ := strconv.Atoi(part); number > 0 {
+			return append(near, strings.Join(append(parts[:n], strconv.Itoa(number-1)), "."))
+		}
+	}
+	return near
 }
 
 // A tool is an entry of the file's tools.

@@ -1,0 +1,247 @@
+package detect
+
+import (
+	"errors"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"unicode"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+)
+
+type files map[string]string
+
+func (f files) fs() fstest.MapFS {
+	m := fstest.MapFS{}
+	for name, text := range f {
+		m[name] = &fstest.MapFile{Data: []byte(text), Mode: 0o755}
+	}
+	return m
+}
+
+// A summary has the lists of a detected file as text.
+type summary struct{ tools, guestOnly, up, devContainer, notes string }
+
+var (
+	validTool    = regexp.MustCompile(`^[a-z][a-zA-Z0-9:@/._-]{0,99}=[A-Za-z0-9][A-Za-z0-9._+-]{0,63}$`)
+	validCommand = regexp.MustCompile(`^(cd ('[^'-][^']*'|[\pL\pM\pN_.@+/-]+) && )?[\w ./:=-]+((\|\| uv|&& mix)[\w .-]+|&)?$`)
+)
+
+// summarize detects a project, and checks what must hold for any input.
+func summarize(t *testing.T, dir fs.FS, o Options) summary {
+	t.Helper()
+	result, err := Project(dir, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	notes := strings.Join(result.Notes, " ")
+	if text := strings.ReplaceAll(result.File, "\n", " ") + notes; strings.Contains(text, "{{") ||
+		strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		t.Fatalf("unsafe text: %q", text)
+	}
+	var file struct {
+		Version, Inherits, VM, Packages any
+		Tools                           map[string]string
+		Project                         struct {
+			Localhost    bool
+			DevContainer string
+			GuestOnly    []string `yaml:"guest_only"`
+			Up           []string
+		}
+	}
+	if err := yaml.Load([]byte(result.File), &file, yaml.WithKnownFields()); err != nil {
+		t.Fatalf("%v in\n%s", err, result.File)
+	}
+	var tools []string
+	for name, version := range file.Tools {
+		tools = append(tools, name+"="+version)
+	}
+	slices.Sort(tools)
+	check := func(values []string, valid func(string) bool) string {
+		for _, value := range values {
+			if !valid(value) {
+				t.Errorf("%q is invalid in\n%s", value, result.File)
+			}
+		}
+		return strings.Join(values, "; ")
+	}
+	p := file.Project
+	return summary{check(tools, validTool.MatchString), check(p.GuestOnly, fs.ValidPath), check(p.Up, validCommand.MatchString), p.DevContainer, notes}
+}
+
+func checkNote(t *testing.T, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) || want == "" && got != "" {
+		t.Errorf("notes are %q, want %q", got, want)
+	}
+}
+
+const (
+	vite     = `{"scripts": {"dev": "vite"}}`
+	npm      = "npm install --no-save --no-audit"
+	venv     = "test -e .venv/bin/python || uv venv --allow-existing"
+	up       = "docker compose up --build --detach"
+	postgres = "services:\n  db: {image: 'postgres:18', ports: [5432], volumes: ['${DATA:-./data}:/d']}\n"
+)
+
+var projects = []struct {
+	name                       string
+	files                      files
+	tools, guestOnly, up, note string
+}{
+	{name: "empty"},
+	{"Vite", files{"package.json": vite, "examples/go.mod": ""},
+		"node=24", "node_modules", npm + "; npm run dev &", ""},
+	{"pnpm workspace", files{"package.json": `{"packageManager": "pnpm@10.4.1+sha512.0"}`, "pnpm-workspace.yaml": "packages: [shop]", "shop/package.json": vite},
+		"node=24; npm:pnpm=10.4.1", "node_modules; shop/node_modules", "pnpm install --no-lockfile; cd shop && pnpm run dev &", ""},
+	{"two lock files", files{"package.json": "{}", "yarn.lock": "__metadata:\r\n  version: 8", "package-lock.json": ""},
+		"node=24; npm:@yarnpkg/cli-dist=4", "node_modules", "yarn install --immutable", "package-lock.json is ignored"},
+	{"broken manifest", files{"package.json": "{\n,"},
+		"node=24", "node_modules", "", "package.json cannot be read (line 2"},
+	{"missing settings", files{"package.json": vite, ".env.example": "DATABASE_URL=", "Dockerfile": "FROM node:22-slim"},
+		"node=22", "node_modules", npm + "; npm run dev &", "`cp .env.example .env`"},
+	{"new Django project", files{"manage.py": "import django"},
+		"uv=latest", ".venv", venv + "; uv pip install django; .venv/bin/python manage.py runserver &", ""},
+	{"Django below its manifest", files{"pyproject.toml": "", "uv.lock": "", "src/manage.py": "django"},
+		"uv=latest", ".venv", "uv sync --frozen; cd src && ../.venv/bin/python manage.py runserver &", ""},
+	{"UTF-16, which uv rejects", files{"manage.py": "django", ".python-version": "\xff\xfe3\x00.\x009\x00"},
+		"python=3.9; uv=latest", ".venv", "", "save it as UTF-8"},
+	{"side project", files{"go.mod": "go 1.22", "my tool/package.json": vite},
+		"go=1.26; node=24", "my tool/node_modules", "", ""},
+	{"mise", files{"mise.toml": "[tools]\ngo = {version = '1.25'}\njq = '1'\n[tasks.dev]"},
+		"go=1.25", "", "mise install; mise run dev &", ""},
+	{"Rails", files{"Gemfile": "ruby '~> 3.3.1'", "Gemfile.lock": "", "bin/dev": "", "config/database.yml": "adapter: postgresql"},
+		"ruby=3.3", "", "BUNDLE_FROZEN=true bundle install; bin/dev &", "database server"},
+	{"committed vendor", files{"composer.json": `{"require": {"php": "~8.1"}}`, "composer.lock": "", "vendor/a.php": ""},
+		"", "", "composer install --no-interaction", ""},
+	{"backing service", files{"go.mod": "", "compose.yaml": postgres, "data/.gitkeep": ""},
+		"go=1.26", "data", up, ""},
+	{"published image", files{"go.mod": "", "compose.yaml": postgres + "  app: {image: a/b, volumes: ['./up:/u']}"},
+		"go=1.26", "data", up + " db", "published image (a/b)"},
+	{"only Compose", files{"compose.yaml": "services: {app: {image: a/b, volumes: ['./a.conf:/a', './b:/b:ro', '../c:/c']}}"},
+		"", "", up, "published images (a/b)"},
+	{"override mounts", files{"package.json": vite, "compose.yaml": "services: {app: {image: a}}", "compose.override.yaml": "services: {app: {volumes: !override ['.:/a']}}"},
+		"node=24", "node_modules", up, ""},
+	{"dev file builds", files{"compose.yaml": postgres, "compose.dev.yaml": "services: {app: {build: .}}"},
+		"", "data", "docker compose -f compose.yaml -f compose.dev.yaml up --build --detach", "edits show after"},
+	{"complete dev file", files{"compose.yaml": "services: {app: {image: a}}", "compose.dev.yaml": postgres},
+		"", "data", "docker compose -f compose.dev.yaml up --build --detach", ""},
+	{"missing env_file", files{"compose.yaml": "x-a: &a {env_file: .env}\nservices: {app: {<<: *a, build: .}}", ".env.sample": ""},
+		"", "", "", "`cp .env.sample .env`"},
+	{"required variable", files{"compose.yaml": "services: {app: {build: ., user: '${WHO:?}'}}"},
+		"", "", "", "variable WHO"},
+	{"include cycle", files{"compose.yaml": "include: [compose.yaml]"},
+		"", "", "", "refers to itself"},
+}
+
+func TestProjects(t *testing.T) {
+	for _, c := range projects {
+		t.Run(c.name, func(t *testing.T) {
+			got := summarize(t, c.files.fs(), Options{})
+			if want := (summary{c.tools, c.guestOnly, c.up, "", got.notes}); got != want {
+				t.Errorf("got  %q\nwant %q", got, want)
+			}
+			checkNote(t, got.notes, c.note)
+		})
+	}
+}
+
+func TestVersions(t *testing.T) {
+	node := func(nvmrc, engine string) files {
+		return files{".nvmrc": nvmrc, "package.json": `{"engines": {"node": "` + engine + `"}}`}
+	}
+	python := func(versions string) files {
+		return files{"pyproject.toml": "project.requires-python = '" + versions + "'"}
+	}
+	for _, c := range []struct {
+		files       files
+		tools, note string
+	}{
+		{node("\ufeff# ours\r\nv22 # LTS\r\n", ""), "node=22", ""},
+		{node("\xff\xfe2\x002\x00", ""), "node=22", ""},
+		{node("lts/*", ">=18"), "node=24", ""},
+		{node("lts/Jod", ""), "node=22", ""},
+		{node("20.x", ""), "node=20", ""},
+		{node("", "~22.11.0"), "node=22.11", ""},
+		{node("", ">=29"), "node=29", ""},
+		{node("26", "22 || 26 <26.3.1"), "node=26.3.0", ""},
+		{node("20", ">=22"), "node=20", "package.json asks for node >=22"},
+		{node("project3", ""), "node=24", "not a version"},
+		{node(strings.Repeat("1", maxFileSize+1), ""), "node=24", "larger than"},
+		{python("~=3.9"), "uv=latest", ""},
+		{python("~=3.11.2"), "python=3.11; uv=latest", ""},
+		{python(">=3.9, !=3.12.*, <3.13"), "python=3.11; uv=latest", ""},
+		{files{"pyproject.toml": "a=" + strings.Repeat("[", maxFileSize-2)}, "uv=latest", "cannot be read"},
+		{files{"go.mod": "go 1.30.2"}, "go=1.30", ""},
+		{files{".tool-versions": "nodejs 22.1.0\r\npnpm 9"}, "node=22.1.0; npm:pnpm=9", ""},
+		{files{"Gemfile": "", ".ruby-version": "ruby-3.3.1@shop"}, "ruby=3.3.1", ""},
+		{files{"Cargo.toml": "", "rust-toolchain": "nightly-2026-01-02"}, "rust=nightly-2026-01-02", ""},
+	} {
+		got := summarize(t, c.files.fs(), Options{})
+		if got.tools != c.tools {
+			t.Errorf("%.60q: got %s, want %s", c.files, got.tools, c.tools)
+		}
+		checkNote(t, got.notes, c.note)
+	}
+}
+
+func TestGuestOnlyHidesNothing(t *testing.T) {
+	dir := files{"package.json": "{}", "compose.yaml": postgres, "data/seed": ""}.fs()
+	dir["node_modules"] = &fstest.MapFile{Mode: fs.ModeSymlink, Data: []byte("data")}
+	for _, kept := range []string{"", "data"} {
+		if got := summarize(t, dir, Options{GuestOnly: strings.Fields(kept)}).guestOnly; got != kept {
+			t.Errorf("guest_only is %q, want %q", got, kept)
+		}
+	}
+}
+
+func TestFound(t *testing.T) {
+	for name, want := range map[string]bool{"manage.py": true, "compose.yml": true, "web/go.mod": false, "go.mod/a": false} {
+		if got, err := Project(files{name: ""}.fs(), Options{}); err != nil || got.Found != want {
+			t.Errorf("%s: got %v, %v, want %v", name, got.Found, err, want)
+		}
+	}
+}
+
+func TestDevContainer(t *testing.T) {
+	const name = ".devcontainer/go/devcontainer.json"
+	dir := files{name: "{}", "package.json": vite}.fs()
+	checkNote(t, summarize(t, dir, Options{}).notes, "init --devcontainer")
+	want := summary{tools: "node=24; npm:@devcontainers/cli=0.93.0", devContainer: name}
+	if got := summarize(t, dir, Options{DevContainer: true}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if _, err := Project(fstest.MapFS{}, Options{DevContainer: true}); !errors.Is(err, ccloudvm.ErrInvalid) {
+		t.Errorf("without a dev container: got %v", err)
+	}
+}
+
+// FuzzProject uses a text as a file, a directory's name, a version and values of a Compose file.
+func FuzzProject(f *testing.F) {
+	for _, c := range projects {
+		for name, text := range c.files {
+			f.Add(name, text)
+		}
+	}
+	for _, text := range []string{"${{.Home}}", "a\nbios: b", "$(id)", "a'b", "\x1b[2J", "-rf", "a b", "null", "a\u2028b"} {
+		f.Add(".nvmrc", text)
+	}
+	f.Fuzz(func(t *testing.T, name, text string) {
+		if fs.ValidPath(name) {
+			summarize(t, files{"package.json": vite, name: text}.fs(), Options{})
+		}
+		if fs.ValidPath(text) {
+			summarize(t, files{text + "/package.json": vite, text + "/.nvmrc": text, text + ".csproj": "<TargetFramework>net8.0"}.fs(), Options{})
+		}
+		for _, services := range []string{"db: {image: redis, volumes: ['./%:/a'], env_file: '%'}, a: {image: '%'}", "'%': {image: redis}, a: {image: a}"} {
+			compose := "services: {" + strings.ReplaceAll(services, "%", strings.ReplaceAll(text, "'", "''")) + "}"
+			summarize(t, files{"go.mod": text, "compose.yaml": compose}.fs(), Options{})
+		}
+	})
+}
