@@ -40,6 +40,9 @@ type Relay struct {
 	Mounts func() ([]Mount, <-chan struct{})
 	// Skip reports whether a directory of the host is left unwatched.
 	Skip func(path string) bool
+	// MaxOpenFiles is virtiofsd's descriptor limit, below which the agent keeps the number of files
+	// in the guest's cache. 0 means no limit.
+	MaxOpenFiles int
 	// Report is called, possibly concurrently, with each new status of a mount, and with "" when
 	// the relay has stopped following it.
 	Report func(tag, status string)
@@ -69,7 +72,7 @@ func (r Relay) Run(ctx context.Context, client *guest.Client) error {
 		r.serve(session, a, answers)
 	})
 	var said lastLine
-	err = client.Run(session, guest.Command{Argv: []string{"sudo", "-n", "python3", "-IS", "-c", script}, Stdin: input, Stdout: output, Stderr: &said})
+	err = client.Run(session, guest.Command{Argv: []string{"sudo", "-n", "python3", "-IS", "-c", script, fmt.Sprint(r.MaxOpenFiles)}, Stdin: input, Stdout: output, Stderr: &said})
 	cancel()
 	requests.Close()
 	output.Close()

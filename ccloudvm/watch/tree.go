@@ -229,6 +229,8 @@ func (t *tree) watch(path string, e event) ([]fs.DirEntry, bool) {
 	if v := versionOf(info); t.dirs[path].version != v {
 		t.dirs[path].version = v
 		t.newDirs = append(t.newDirs, change{path, pinDir, e, t.owner(v)})
+	} else { // it may have been replaced, and a pin in virtiofs stays with the old inode
+		t.newDirs = append(t.newDirs, change{path, pinDir, noEvent, noOwner})
 	}
 	return entries, true
 }

@@ -101,7 +101,7 @@ func TestChanges(t *testing.T) {
 		"new tree":              {"mkdir -p n/m; echo > n/m/c", "da ./n, da ./n/m, rw ./n/m/c", "echo > n/m/c", "fw ./n/m/c"},
 		"file to directory":     {"rm src/a; mkdir src/a", "-x ./src/a, da ./src/a"},
 		"directory to symlink":  {"mv src/lib skipped; ln -s .. src/lib", "-a ./src/lib, -x ./src/lib, -x ./src/lib/b"},
-		"recreated keeps a pin": {"rm -r src/lib; mkdir src/lib", "-x ./src/lib/b", "echo > src/lib/c", "rw ./src/lib/c"},
+		"recreated keeps a pin": {"rm -r src/lib; mkdir src/lib", "-x ./src/lib/b, d- ./src/lib", "echo > src/lib/c", "rw ./src/lib/c"},
 		"renamed tree": {
 			"mv src app", "-x ./src, -x ./src/a, -x ./src/lib, -x ./src/lib/b, da ./app, da ./app/lib, rw ./app/a, rw ./app/lib/b",
 			"echo > app/lib/b", "fw ./app/lib/b",
@@ -124,7 +124,7 @@ func TestLostEventsAreFoundByAScan(t *testing.T) {
 	shell(t, f.mount.Path, "echo > src/a; rm src/b; mkdir new")
 	f.overflow = true
 	f.settle()
-	f.expect("-x ./src/b, da ./new, rw ./src/a")
+	f.expect("-x ./src/b, d- ., d- ./src, da ./new, rw ./src/a")
 }
 
 func TestAnEditOvertakesACheckout(t *testing.T) {

@@ -4,6 +4,7 @@ Runs as root. Package ccloudvm/watch describes the protocol, and ADR 27 the desi
 change a file's content, size, mode or modification time. Only the modification time of a directory
 that has just changed is moved forward.
 """
+import _thread
 import ctypes
 import fcntl
 import mmap
@@ -13,11 +14,13 @@ import resource
 import select
 import stat
 import struct
+import sys
 import time
 from contextlib import suppress
 from typing import Dict, List, Optional, Set, Tuple
 
 SYS_IO_URING_SETUP, SYS_IO_URING_ENTER, SYS_OPEN_TREE = 425, 426, 428
+SYS_FSCONFIG, SYS_FSPICK, FSCONFIG_CMD_RECONFIGURE = 431, 433, 7
 AT_FDCWD, AT_SYMLINK_NOFOLLOW, OPEN_TREE_CLONE = -100, 0x100, 1
 IORING_OP_WRITE, IORING_ENTER_GETEVENTS, IORING_OFF_SQES = 23, 1, 0x10000000
 IN_MODIFY, IN_ATTRIB, IN_CLOSE_WRITE, IN_ISDIR = 0x2, 0x4, 0x8, 0x40000000
@@ -25,8 +28,10 @@ IN_ENTRY = 0x3C0  # IN_MOVED_FROM, IN_MOVED_TO, IN_CREATE and IN_DELETE
 UTIME_NOW, UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
 RESTORED_SECONDS = 60  # a modification time that much older than the ctime was set on purpose
 MAX_STAND_INS = 8  # extensions in one round, and files that are tried for each
+MAX_FORMER = 256  # replaced directories whose watchers still get events
 REPORTED = 1 << 32  # ours: the host has reported this change back
 ECHO_SECONDS = 1.0  # how long the host may take to report a change that the guest made
+LOOKUPS_PER_SECOND = 50000  # how fast a guest may fill its cache
 LOCKS = "/run/ccloudvm-watch"  # unshare.sh waits on these
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -87,9 +92,11 @@ class Mount:
         self.born: Dict[bytes, int] = {}  # the round in which the host created a directory
         self.missed: Dict[bytes, Tuple[bytes, int]] = {}  # by extension: the arguments of stand_in
         self.retired: List[int] = []  # pins to close at the end of the batch
+        self.former: List[Tuple[bytes, int]] = []  # pins of directories that the host replaced
+        self.active: Set[bytes] = set()  # directories in which this batch has changes
 
     def close(self) -> None:
-        for fd in [self.inotify, *self.pins.values(), *self.retired, self.root, self.lock]:
+        for fd in [self.inotify, *self.pins.values(), *self.retired, *(fd for _, fd in self.former), self.root, self.lock]:
             os.close(fd)
 
     def read_events(self, ignored: Optional[bytes] = None) -> None:
@@ -141,7 +148,7 @@ class Mount:
         keep = pin != b"-"
         if event != b"-" and not echo:
             self.note_entry(pin, event, owner, path)
-        if self.virtiofs and event != b"-":
+        if self.virtiofs and (event != b"-" or path in self.watch_of):
             with suppress(OSError):
                 self.refresh(path, echo)
         try:
@@ -166,12 +173,18 @@ class Mount:
         parent, name = self.locate(path)
         with suppress(OSError):  # this lookup bypasses the cache, and a directory is never linked
             os.link(b".", name, src_dir_fd=parent, dst_dir_fd=parent)
-        if echo or path not in self.pins or path in self.watch_of:
+        self.active.add(os.path.dirname(path))
+        if echo or path not in self.pins:
             return
         old = self.pins[path]
         with suppress(FileNotFoundError):
             if os.path.samestat(os.fstat(old), os.lstat(name, dir_fd=parent)):
                 return
+        if path in self.watch_of:
+            self.former.append((path, os.dup(old)))
+            if len(self.former) > MAX_FORMER:
+                os.close(self.former.pop(0)[1])
+            return
         try:  # watches on the file itself stay with the inode that was replaced or deleted
             self.write_nothing(AT_FDCWD, b"/proc/self/fd/%d" % old, flags=0)
         finally:
@@ -279,6 +292,12 @@ class Mount:
                 with suppress(OSError):
                     self.notify(b"a", owner, path)
                     self.modify_directory(path)
+        for path, fd in self.former:  # a watcher that never saw it go still has the old inode
+            if path in self.active:
+                with suppress(OSError):
+                    os.chown("/proc/self/fd/%d" % fd, os.fstat(fd).st_uid, -1)
+                self.read_events(ignored=path)
+        self.active.clear()
         if not backlog:
             for missed, born in list(self.missed.values())[:MAX_STAND_INS]:
                 self.stand_in(missed, born)
@@ -383,6 +402,27 @@ class Agent:
                 self.handle(request)
 
 
+def limit_cache(max_open_files: int) -> None:
+    """Evicts unused virtiofs inodes before virtiofsd, which keeps each open, runs out of descriptors."""
+    threshold = max_open_files // 2
+    while threshold:
+        mounts = [path for _, path, kind in mount_table().values() if kind == b"virtiofs"]
+        with suppress(OSError):
+            if mounts and cached_inodes() > threshold:
+                for path in mounts:
+                    context = syscall(SYS_FSPICK, AT_FDCWD, path, 0)
+                    try:  # a remount without changes shrinks the cache of this mount only
+                        syscall(SYS_FSCONFIG, context, FSCONFIG_CMD_RECONFIGURE, 0, 0, 0)
+                    finally:
+                        os.close(context)
+        time.sleep(threshold / LOOKUPS_PER_SECOND if mounts else 5)
+
+
+def cached_inodes() -> int:
+    with open("/sys/kernel/slab/fuse_inode/objects", "rb") as file:
+        return int(file.read().split()[0])
+
+
 def raise_limits() -> None:
     """Makes room for the pins, and for watches beside those of the user's programs."""
     with suppress(ValueError, OSError):
@@ -397,4 +437,5 @@ if __name__ == "__main__":
     os.makedirs(LOCKS, exist_ok=True)
     os.chdir("/")
     raise_limits()
+    _thread.start_new_thread(limit_cache, (int(sys.argv[1]),))
     Agent().run()
