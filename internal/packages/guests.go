@@ -11,6 +11,10 @@ import (
 // ForGuests lists what VMs of an architecture need on this machine.
 func ForGuests(a arch.Arch) []Need {
 	needs := slices.DeleteFunc(all(a), func(n Need) bool { return n.For&Machines == 0 })
+	// Distributions whose QEMU includes the old virtiofsd have no package of the new one.
+	installed := programs("virtiofsd", "/usr/libexec/virtiofsd", "/usr/lib/virtiofsd", "/usr/lib/qemu/virtiofsd")
+	needs = append(needs, Need{Name: "virtiofsd", Why: "makes mounts faster", For: Machines, Optional: true, has: installed}.
+		names("virtiofsd", "virtiofsd", "virtiofsd"))
 	if a.Native() {
 		return needs
 	}
