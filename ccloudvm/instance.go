@@ -75,7 +75,7 @@ const (
 	// Backend9P is the 9p file system over virtio: no daemon, no privileges, live in both
 	// directions.
 	Backend9P Backend = "9p"
-	// BackendVirtiofs is faster than 9p, but needs a daemon and rules out RAM snapshots.
+	// BackendVirtiofs is faster than 9p, but needs a daemon and shared memory.
 	BackendVirtiofs Backend = "virtiofs"
 	// BackendSync copies the directory into the guest at each start; changes in the guest stay
 	// there.

@@ -168,7 +168,7 @@ type Mount struct {
 	GuestPath string `json:"guest_path,omitempty"`
 	// ReadOnly keeps the guest from changing it.
 	ReadOnly bool `json:"read_only,omitempty"`
-	// Virtiofs asks for [BackendVirtiofs]. A host without virtiofsd uses the default instead.
+	// Virtiofs asks for [BackendVirtiofs]. A host that cannot run virtiofsd uses 9p instead.
 	Virtiofs bool `json:"virtiofs,omitempty"`
 }
 

@@ -16,7 +16,7 @@ func (c *command) mount() *cli.Command {
 	return &cli.Command{
 		Name: "mount", ArgsUsage: "[NAME] PATH…", Usage: "Mount host directories in an instance", Category: sharing,
 		UsageText: "  ccloudvm mount vm1 ~/src /data,ro\n  ccloudvm mount vm1 ~/src:/work", BashComplete: c.completeInstance,
-		Description: "A directory is mounted at the same path in the guest, or at the path after the colon. Your home\ndirectory is mounted at ~/Home. A running instance gets the mount at once. PATH,virtiofs is\nfaster, but waits for the next start and rules out suspend.",
+		Description: "A directory is mounted at the same path in the guest, or at the path after the colon. Your home\ndirectory is mounted at ~/Home. A running instance gets the mount at once. PATH,virtiofs is\nfaster, but the first such mount waits for the next start.",
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
 			o := machine{mounts: words}
 			overrides, err := o.overrides(run)

@@ -116,11 +116,13 @@ func awaitPage(t *testing.T, site, want string) {
 
 // BenchmarkProject compares up in a second clone with a cached create that mounts the directory,
 // unpacking in guest_only with the guest's disk, and a repeated up of a web server with run.
+// The project's mount is virtiofs, and that of create is 9p.
 func BenchmarkProject(b *testing.B) {
 	p := build(b)
 	b.Cleanup(func() { p.call("", "delete", "--all") })
+	p.withVirtiofsd()
 	write := func(up string) {
-		text := "version: 1\nproject: {guest_only: [modules], up: [" + up + "]}\n"
+		text := "version: 1\nvm: {mounts: [{path: ., virtiofs: true}]}\nproject: {guest_only: [modules], up: [" + up + "]}\n"
 		require.NoError(b, os.WriteFile(filepath.Join(p.dir, "ccloudvm.yaml"), []byte(text), 0o644))
 	}
 	cached := func(args ...string) float64 {
@@ -136,12 +138,14 @@ func BenchmarkProject(b *testing.B) {
 			took[unit] = append(took[unit], value)
 		}
 	}
+	p.must("create", "debian-12", "--mount", "path-project,none,"+p.dir)
+	p.must("delete", "--all")
 	write("")
 	p.must("up")
 	for b.Loop() {
 		p.must("delete", "--all")
 		p.dir = b.TempDir()
-		// With the tag of a project, the machine fits the same RAM snapshot.
+		// With the same tag, the machine fits the same RAM snapshot.
 		created := cached("create", "debian-12", "--mount", "path-project,none,"+p.dir)
 		p.must("delete", "--all")
 		write("")

@@ -6,9 +6,46 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"testing"
 
 	"github.com/ciaocloud/ciao/internal/require"
 )
+
+// TestDevelopmentVMVirtiofs uses a project that resumes from the RAM snapshot of another one.
+func TestDevelopmentVMVirtiofs(t *testing.T) {
+	require.Slow(t)
+	p := build(t)
+	t.Cleanup(func() { p.call("", "delete", "--all") })
+	p.withVirtiofsd()
+	const project = "version: 1\nvm: {mounts: [{path: ., virtiofs: true}]}\nproject: {guest_only: [modules]}\n"
+	mounted := func() {
+		t.Helper()
+		p.must("run", "--", "sh", "-ec", `findmnt -t virtiofs "$0"; mountpoint modules; grep -F "$0" index.html`, p.dir)
+	}
+	for _, cached := range []bool{false, true} {
+		p.call("", "delete", "--all")
+		p.dir = t.TempDir()
+		p.onHost(`printf %s "$0" > ccloudvm.yaml; echo "$1" > index.html`, project, p.dir)
+		if p.must("up"); strings.Contains(p.said, "wake: ok") != cached {
+			t.Fatalf("resumed from RAM: %t, want %t", !cached, cached)
+		}
+		mounted()
+	}
+
+	p.must("run", "--", "sudo", "systemd-run", "--unit=container", "--service-type=exec", "unshare", "--mount", "sleep", "infinity")
+	if code, _ := p.call("", "suspend"); code != exitState || !strings.Contains(p.said, "a container") {
+		t.Errorf("suspend while another namespace has the mount: exit code %d", code)
+	}
+	p.must("run", "--", "sudo", "systemctl", "stop", "container")
+	p.must("suspend")
+	// From here on, virtiofsd has fewer descriptors than the project has files.
+	p.onHost(`ulimit -n 16384; env "$@" "$0" up; mkdir .cache; cd .cache; seq 20000 | xargs touch`,
+		append([]string{p.path, "XDG_DATA_HOME=" + p.home}, p.env...)...)
+	mounted()
+	p.must("mount", t.TempDir()+":/mnt/ro,ro,virtiofs")
+	p.usesVirtiofs()
+	p.must("run", "--", "du", "-s", ".cache")
+}
 
 // unpacked returns the directory with the files of a package of Debian 13.
 func (p *binary) unpacked(name string) string {
@@ -29,20 +66,26 @@ func (p *binary) withVirtiofsd() {
 // usesVirtiofs checks a guest with two virtiofs mounts: p.dir, which contains index.html, and the
 // read-only /mnt/ro.
 func (p *binary) usesVirtiofs() {
+	p.t.Helper()
+	p.must("run", "--", "sudo", "python3", "-c", p.testdata("virtiofs.py"))
+	p.must("run", "--", "sudo", "sh", "-c", "mount -o remount,rw /mnt/ro && ! touch /mnt/ro/new")
+	p.onHost("mkdir sub; echo old > sub/a")
+	p.watcherSees("index.html", "printf 'saved by renaming' > new && mv new index.html", "saved by renaming")
+	p.watcherSees("sub/a", "mkdir new; printf replaced > new/a; mv sub former; mv new sub", "replaced")
+	p.watcherSees("sub/a", "printf ' and edited' >> sub/a", "replaced and edited")
+}
+
+func (p *binary) testdata(name string) string {
+	text, err := os.ReadFile("testdata/" + name)
+	require.NoError(p.t, err)
+	return string(text)
+}
+
+// watcherSees checks what a watcher in the guest reads from a file after an edit on the host.
+func (p *binary) watcherSees(file, edit, want string) {
 	t := p.t
 	t.Helper()
-	script := func(name string) string {
-		text, err := os.ReadFile("testdata/" + name)
-		require.NoError(t, err)
-		return string(text)
-	}
-	p.must("run", "--", "sudo", "python3", "-c", script("virtiofs.py"))
-	p.must("run", "--", "sudo", "sh", "-c", "mount -o remount,rw /mnt/ro && ! touch /mnt/ro/new")
-	if code, _ := p.call("", "suspend"); code == 0 || !strings.Contains(p.said, "virtiofs") {
-		t.Errorf("suspend exits with %d: %s", code, p.said)
-	}
-
-	watcher := exec.CommandContext(t.Context(), p.path, "run", "--", "python3", "-c", script("saved.py"), "index.html")
+	watcher := exec.CommandContext(t.Context(), p.path, "run", "--", "python3", "-c", p.testdata("saved.py"), file)
 	watcher.Dir, watcher.Env = p.dir, append(os.Environ(), "XDG_DATA_HOME="+p.home)
 	pipe, err := watcher.StdoutPipe()
 	require.NoError(t, err)
@@ -51,8 +94,8 @@ func (p *binary) usesVirtiofs() {
 	out := bufio.NewReader(pipe)
 	_, err = out.ReadString('\n')
 	require.NoError(t, err)
-	p.onHost("printf 'saved by renaming' > new && mv new index.html")
-	if got, err := io.ReadAll(out); string(got) != "saved by renaming\n" {
-		t.Errorf("a watcher reads %q, %v", got, err)
+	p.onHost(edit)
+	if got, err := io.ReadAll(out); string(got) != want+"\n" {
+		t.Errorf("after `%s`, a watcher reads %q, %v", edit, got, err)
 	}
 }

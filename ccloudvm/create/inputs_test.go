@@ -72,14 +72,18 @@ func TestAccessedMounts(t *testing.T) {
 	for device, tag := range map[string]string{"virtio1": "idle", "virtio12": "read", "virtio3": "unmounted", "virtio4": "own"} {
 		files["sys/bus/virtio/devices/"+device+"/mount_tag"] = tag + "\x00"
 	}
+	// Of two virtiofs devices, one was used. The kernel names only the tag of the other.
+	files["sys/bus/virtio/devices/virtio3/device"], files["sys/bus/virtio/devices/virtio4/device"] = "0x001a\n", "0x001a\n"
+	files["sys/fs/virtiofs/0/tag"] = "fast\n"
 	for name, text := range files {
 		path := filepath.Join(root, name)
 		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
 	}
+	require.NoError(t, os.Symlink("../../../bus/virtio/devices/virtio3", root+"/sys/fs/virtiofs/0/device"))
 	script, err := templates.Read("ccloudvm/conclude.sh")
 	require.NoError(t, err)
 	script = strings.NewReplacer("/var/", root+"/var/", "/run/", root+"/run/", "/sys/", root+"/sys/", "/proc/", root+"/proc/").Replace(script)
-	out, err := exec.Command("sh", "-c", script, "conclude", "idle", "read", "unmounted", "own", "unknown").CombinedOutput()
+	out, err := exec.Command("sh", "-c", script, "conclude", "idle", "read", "unmounted", "own", "fast", "unknown").CombinedOutput()
 	if want := "read\nown\nunknown\n"; err != nil || string(out) != want {
 		t.Errorf("accessed: %q, %v; want %q", out, err, want)
 	}

@@ -20,7 +20,7 @@ import (
 
 // BenchmarkMounts compares 9p, virtiofs and the disk of one guest: `git status` of 3,000 files, and
 // write, read and stat of 300. It reports medians of the elapsed time, and of the processor time of
-// QEMU and virtiofsd.
+// QEMU and virtiofsd. The target for git-virtiofs/disk is 10 or less.
 func BenchmarkMounts(b *testing.B) {
 	require.Guest(b)
 	dir := b.TempDir()
@@ -67,6 +67,11 @@ tar cf new.tar .git .gitignore [0-9]`)
 				took[name+"-cpu-s"] = append(took[name+"-cpu-s"], used()-before)
 			}
 		}
+		for _, place := range []string{"9p", "virtiofs"} {
+			name := "git-" + place + "/disk"
+			round := len(took[name])
+			took[name] = append(took[name], took["git-"+place+"-s"][round]/took["git-disk-s"][round])
+		}
 	}
 	for name, values := range took {
 		slices.Sort(values)
@@ -87,10 +92,11 @@ func bareShell(b *testing.B, shares ...qemu.Share) func(string) {
 	accelerator, err := qemu.Prober{}.Choose(ctx, "auto")
 	require.NoError(b, err)
 	process, err := startMachine(ctx, qemu.Launch{Dir: dir, Machine: qemu.Machine{
-		Name: "bench", Accelerator: accelerator, VCPUs: 1, MemoryMiB: 1024, Shares: shares, Disks: []qemu.Disk{{Path: dir + "/disk"}},
+		Name: "bench", Accelerator: accelerator, VCPUs: 1, MemoryMiB: 1024, MemoryFD: firstExtraFD, DiskPorts: 1,
+		Shares: shares, Disks: []qemu.Disk{{Path: dir + "/disk"}},
 		Boot:    qemu.Boot{Kernel: base.Kernel, Initrd: base.Initrd, Append: base.Append + " rdinit=/bin/sh"},
 		Console: qemu.Console{Socket: dir + "/console"}, Monitors: []string{dir + "/qmp"},
-	}}, dir)
+	}})
 	require.NoError(b, err)
 	b.Cleanup(func() { process.Kill() })
 	console, err := net.Dial("unix", dir+"/console")

@@ -28,7 +28,8 @@ func (s *supervisor) relayFileEvents(ctx context.Context, client *guest.Client) 
 			}
 			return mounts, changed
 		},
-		Skip: s.layout.unwatched(),
+		MaxOpenFiles: maxOpenFiles(),
+		Skip:         s.layout.unwatched(),
 		Report: func(tag, status string) {
 			s.note(func(r *Run) {
 				if r.FileEvents[tag] = status; status == "" {

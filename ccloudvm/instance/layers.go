@@ -71,7 +71,7 @@ func (m *Manager) SweepLayers(ctx context.Context) error {
 
 // Shape is a digest of the guest's virtual hardware and of what runs it. A RAM snapshot can be
 // restored only on a machine of the same shape. The shape is empty if the machine's RAM is never
-// cached: its network peers would remember the original guest, and virtiofs has state outside QEMU.
+// cached: its network peers would remember the original guest.
 func (d *Draft) Shape(accelerator qemu.Accelerator) (string, error) {
 	r := d.Record
 	same := *r
@@ -83,10 +83,11 @@ func (d *Draft) Shape(accelerator qemu.Accelerator) (string, error) {
 	}
 	accelerator.Reason = ""
 	machine, err := machine(&same, Layout{State: "/"}, accelerator, "/run")
-	if err != nil || len(machine.NICs) != 1 || r.usesVirtiofs() {
+	if err != nil || len(machine.NICs) != 1 {
 		return "", err
 	}
 	machine.Credentials = nil // only a boot reads credentials
+	machine.Shares = withoutVirtiofs(machine.Shares)
 	arguments, err := machine.Args()
 	if err != nil {
 		return "", err

@@ -58,6 +58,7 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 			return ccloudvm.Instance{}, err
 		}
 	}
+	m.reviseShares(ctx, r, suspended)
 	if err := m.change(ctx, r, o); err != nil {
 		return ccloudvm.Instance{}, err
 	}

@@ -67,6 +67,10 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 		if s.Backend != ccloudvm.BackendSync {
 			m.Shares = append(m.Shares, deviceOf(s))
 		}
+		if isVirtiofs(s) {
+			m.MemoryFD = firstExtraFD
+			m.DiskPorts++
+		}
 	}
 	if vm.QEMUPort != 0 {
 		m.Console.Debug = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(vm.QEMUPort))

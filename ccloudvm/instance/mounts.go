@@ -21,7 +21,7 @@ const sharePorts = 4
 
 func deviceOf(s ccloudvm.Share) qemu.Share {
 	device := qemu.Share{Tag: s.Tag, Path: s.Path, Security: s.SecurityModel, ReadOnly: s.ReadOnly}
-	if s.Backend == ccloudvm.BackendVirtiofs {
+	if isVirtiofs(s) {
 		device.VirtiofsFD = firstExtraFD // startMachine sets the real number
 	}
 	return device
@@ -29,13 +29,17 @@ func deviceOf(s ccloudvm.Share) qemu.Share {
 
 // sortShares returns the wanted shares that a machine was started with, and those that can be
 // hot-plugged. The others have to wait for the next start.
-func sortShares(wanted, started []ccloudvm.Share) (there, late []ccloudvm.Share) {
+func sortShares(wanted, started []ccloudvm.Share, plugsVirtiofs bool) (there, late []ccloudvm.Share) {
+	if plugsVirtiofs { // the devices that it started with may have been unplugged
+		started = slices.DeleteFunc(slices.Clone(started), isVirtiofs)
+	}
 	for _, s := range wanted {
 		at := slices.IndexFunc(started, func(had ccloudvm.Share) bool { return had.Tag == s.Tag })
 		switch {
 		case s.Backend == ccloudvm.BackendSync:
 			there = append(there, s)
-		case at < 0 && s.Backend == ccloudvm.Backend9P && cmp.Or(s.SecurityModel, "none") == "none":
+		case at < 0 && s.Backend == ccloudvm.Backend9P && cmp.Or(s.SecurityModel, "none") == "none",
+			at < 0 && isVirtiofs(s) && plugsVirtiofs:
 			late = append(late, s)
 		case at >= 0 && deviceOf(started[at]) == deviceOf(s):
 			there = append(there, s)
@@ -44,10 +48,16 @@ func sortShares(wanted, started []ccloudvm.Share) (there, late []ccloudvm.Share)
 	return there, late
 }
 
+// sortShares sorts a record's shares for its running machine.
+func (l Layout) sortShares(r *Record) (there, late []ccloudvm.Share) {
+	run, _ := l.run(r.Name) // without run.json, all count as there
+	return sortShares(r.Shares, l.asStarted(r).Shares, run.PlugsVirtiofs)
+}
+
 // plug hot-plugs the devices for the record's shares, and unplugs those of removed shares. It
 // returns the shares that the guest can mount now.
 func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([]ccloudvm.Share, error) {
-	there, late := sortShares(r.Shares, m.Layout.asStarted(r).Shares)
+	there, late := m.Layout.sortShares(r)
 	var devices []qemu.Share
 	for _, s := range late {
 		devices = append(devices, deviceOf(s))
@@ -56,7 +66,12 @@ func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([
 		return nil, guestError(err, "%s does not release the device of a mount; `ccloudvm restart %[1]s` removes it", r.Name)
 	}
 	for _, s := range late {
-		err := monitor.AddShare(ctx, filepath.Dir(m.socket(r.Name, commandSocket)), deviceOf(s))
+		var err error
+		if isVirtiofs(s) {
+			err = m.Layout.plugVirtiofs(ctx, monitor, r.Name, deviceOf(s))
+		} else {
+			err = monitor.AddShare(ctx, filepath.Dir(m.socket(r.Name, commandSocket)), deviceOf(s))
+		}
 		if err == nil {
 			there = append(there, s)
 		} else if !errors.Is(err, qemu.ErrNoPort) {
@@ -72,7 +87,7 @@ func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, re
 	if err := r.checkProjectPaths(); err != nil {
 		return err
 	}
-	shares, late := sortShares(r.Shares, m.Layout.asStarted(r).Shares)
+	shares, late := m.Layout.sortShares(r)
 	if len(late) > 0 {
 		monitor, err := qemu.Dial(ctx, m.socket(r.Name, commandSocket))
 		if err != nil {
@@ -103,9 +118,6 @@ func mount(ctx context.Context, client *guest.Client, r *Record, shares []ccloud
 	mounted, _ := templateMounts(shares)
 	var words []string
 	for _, s := range mounted {
-		if s.Virtiofs && s.Type != string(ccloudvm.BackendVirtiofs) {
-			report.say(PhaseNote, "%s uses 9p: for virtiofs, install virtiofsd 1.13 or later and add the mount again", s.Path)
-		}
 		words = append(words, s.Tag, s.InGuest(), inFstab(s.InGuest()), s.Options)
 	}
 	if len(words) > 0 {

@@ -87,6 +87,8 @@ type Run struct {
 	VGA bool `json:"vga,omitempty"`
 	// it has free page reporting, which earlier releases lacked
 	FreePages bool `json:"free_pages,omitempty"`
+	// its virtiofs devices are hot-pluggable, unlike those of earlier releases
+	PlugsVirtiofs bool `json:"plugs_virtiofs,omitempty"`
 	// its guest resumed from a layer's RAM snapshot, and has not rebooted since
 	Woken   bool   `json:"woken,omitempty"`
 	Failure string `json:"failure,omitempty"` // QEMU did not start

@@ -37,7 +37,7 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 		return nil, err
 	}
 	defer monitor.Close()
-	if l.Memory != nil && (d.m.unshare(ctx, r) != nil || monitor.RemoveChannels(ctx, true) != nil) {
+	if l.Memory != nil && (d.m.unshare(ctx, r) != nil || unplug(ctx, monitor) != nil) {
 		l.Memory = nil // a device is busy
 	}
 	err = errors.Join(os.Link(own, kept), overlay(ctx, kept, next, r.Spec.VM.DiskGiB))
@@ -78,6 +78,7 @@ func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	if err := monitor.Continue(ctx); err != nil {
 		return err
 	}
+	monitor.Close() // QEMU serves one client on a socket, and share needs it
 	if mounted, _ := templateMounts(r.Shares); len(mounted) == 0 {
 		return nil
 	}
@@ -100,7 +101,7 @@ func (d *Draft) keepMemory(ctx context.Context, l *layer.Layer, monitor *qemu.Mo
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(monitor.Save(ctx, file), file.Close()); err != nil {
+	if err := errors.Join(d.m.Layout.saveState(ctx, monitor, d.Record, file), file.Close()); err != nil {
 		return err
 	}
 	now, err := layer.StateOf(file.Name())

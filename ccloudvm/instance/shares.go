@@ -29,23 +29,28 @@ func (m *Manager) ChooseShares(ctx context.Context, r *Record) {
 	r.Shares = chooseShares(ctx, r.Spec.VM, r.Shares, m.Caller.UID == 0)
 }
 
+// reviseShares chooses again between virtiofs and 9p before a start, because virtiofsd may have
+// been installed, removed or broken. The 9p devices of a suspended machine must stay.
+func (m *Manager) reviseShares(ctx context.Context, r *Record, suspended bool) {
+	kept := slices.DeleteFunc(slices.Clone(r.Shares), func(s ccloudvm.Share) bool {
+		return isVirtiofs(s) || s.Virtiofs && s.Backend == ccloudvm.Backend9P && !suspended
+	})
+	if len(kept) < len(r.Shares) {
+		r.Shares = chooseShares(ctx, r.Spec.VM, kept, m.Caller.UID == 0)
+	}
+}
+
 func chooseShares(ctx context.Context, vm ccloudvm.VM, had []ccloudvm.Share, root bool) []ccloudvm.Share {
 	var shares []ccloudvm.Share
 	if len(vm.Mounts) == 0 {
 		return nil
 	}
 	has9P := qemuHas9P(ctx, arch.Of(vm.Architecture()))
+	served := 0
 	for _, m := range vm.Mounts {
 		s := ccloudvm.Share{Mount: m, Backend: ccloudvm.Backend9P, Why: "it needs no privileges"}
 		if !has9P {
 			s.Backend, s.Why = ccloudvm.BackendSync, "copied, because this QEMU was built without 9p"
-		}
-		if m.Virtiofs {
-			if _, err := findVirtiofsd(ctx); err == nil {
-				s.Backend, s.Why = ccloudvm.BackendVirtiofs, "as requested"
-			} else {
-				s.Why += "; " + err.Error()
-			}
 		}
 		if s.SecurityModel == "" {
 			s.SecurityModel = "none"
@@ -54,10 +59,21 @@ func chooseShares(ctx context.Context, vm ccloudvm.VM, had []ccloudvm.Share, roo
 			s.SecurityModel = "none"
 			s.Why += "; security model none, because passthrough needs root"
 		}
-		for _, old := range had { // a mount would hide the guest's changes to a copy
-			if old.Backend == ccloudvm.BackendSync && old.Mount == s.Mount {
-				s = old
+		at := slices.IndexFunc(had, func(old ccloudvm.Share) bool { return old.Mount == s.Mount })
+		switch {
+		case at >= 0 && (m.Virtiofs || had[at].Backend == ccloudvm.BackendSync):
+			s = had[at] // it may be in use, and a mount would hide the guest's changes to a copy
+		case m.Virtiofs && served >= maxVirtiofs:
+			s.Why += fmt.Sprintf("; only %d mounts can use virtiofs", maxVirtiofs)
+		case m.Virtiofs:
+			if err := tryVirtiofs(ctx, m); err == nil {
+				s.Backend, s.Why = ccloudvm.BackendVirtiofs, "as requested"
+			} else {
+				s.Why += "; " + err.Error()
 			}
+		}
+		if isVirtiofs(s) {
+			served++
 		}
 		shares = append(shares, s)
 	}

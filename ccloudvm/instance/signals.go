@@ -34,13 +34,13 @@ const (
 
 // withStopSignalsBlocked calls start, whose child processes inherit the blocked signals. Ignoring
 // them would not help, because QEMU and virtiofsd install handlers.
-func withStopSignalsBlocked(start func() (qemu.Process, error)) (qemu.Process, error) {
+func withStopSignalsBlocked[T any](start func() (T, error)) (none T, _ error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var blocked, old unix.Sigset_t
 	blocked.Val[0] = stopSignalMask
 	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &blocked, &old); err != nil {
-		return qemu.Process{}, fmt.Errorf("block signals: %w", err)
+		return none, fmt.Errorf("block signals: %w", err)
 	}
 	defer unix.PthreadSigmask(unix.SIG_SETMASK, &old, nil)
 	return start()

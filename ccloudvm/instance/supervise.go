@@ -130,7 +130,7 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 func (s *supervisor) noteStart(accelerator qemu.Accelerator, saved *suspension) {
 	s.note(func(r *Run) {
 		r.Started, r.Accelerator, r.VM, r.Shares = time.Now(), accelerator, &s.record.Spec.VM, s.record.Shares
-		r.Woken, r.VGA, r.FreePages = false, true, true
+		r.Woken, r.VGA, r.FreePages, r.PlugsVirtiofs = false, true, true, s.record.usesVirtiofs()
 		if saved != nil {
 			r.Woken, r.VGA, r.FreePages = saved.Woken, saved.VGA, saved.FreePages
 		}
@@ -167,14 +167,12 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 	m.Disks[0].Path = s.layout.firstDisk(s.record)
 	if saved != nil {
 		m.Type, m.Incoming, m.FormerNetwork, m.NoVGA = saved.Machine, true, saved.Woken, !saved.VGA
-		m.FreePages = saved.FreePages
+		m.FreePages, m.Shares = saved.FreePages, withoutVirtiofs(m.Shares)
 	}
 	if err := errors.Join(s.openNetworks(), s.copyHandOver()); err != nil {
 		return qemu.Process{}, err
 	}
-	return withStopSignalsBlocked(func() (qemu.Process, error) {
-		return startMachine(ctx, qemu.Launch{Machine: m, Dir: s.layout.Dir(s.record.Name), Ready: monitorLimit}, s.sockets)
-	})
+	return startMachine(ctx, qemu.Launch{Machine: m, Dir: s.layout.Dir(s.record.Name), Ready: monitorLimit})
 }
 
 // watch returns when QEMU has exited and all of its own goroutines have ended.
@@ -310,6 +308,7 @@ func (s *supervisor) monitor(ctx context.Context, m *qemu.Monitor) string {
 				s.note(func(r *Run) { r.Broken = internalError })
 				s.end(ctx, m)
 			}
+			s.checkVirtiofsd(ctx, m)
 			again.Reset(vouchEvery)
 		case <-ctx.Done():
 			return how

@@ -62,8 +62,8 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 	if !r.Complete || err != nil || status != qemu.Running && status != qemu.Paused {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is not running, so there is nothing to suspend", Cause: err}
 	}
-	if started.usesVirtiofs() {
-		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s cannot be suspended, because it was started with a virtiofs mount: use `ccloudvm stop %[1]s`", name)}
+	if run, _ := m.Layout.run(name); started.usesVirtiofs() && !run.PlugsVirtiofs {
+		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s cannot be suspended, because an older ccloudvm started it with a virtiofs mount: run `ccloudvm restart %[1]s` first", name)}
 	}
 	if free, err := freeMiB(m.Layout.Dir(name)); err == nil && free < started.Spec.VM.MemMiB {
 		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("the memory of %s may need %d MiB of disk space, but only %d MiB are free: free some space", name, started.Spec.VM.MemMiB, free)}
@@ -99,8 +99,7 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 		return err
 	}
 	defer monitor.Close()
-	// The resumed machine will have only the devices that this one was started with.
-	if err := errors.Join(monitor.RemoveShares(ctx, nil, destroyLimit), monitor.RemoveChannels(ctx, true)); err != nil {
+	if err := unplug(ctx, monitor); err != nil {
 		return err
 	}
 	s := suspension{VM: r.Spec.VM, Shares: r.Shares, At: time.Now()}
@@ -116,10 +115,41 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(monitor.Save(ctx, file), file.Sync(), file.Close()); err != nil {
+	if err := errors.Join(m.Layout.saveState(ctx, monitor, r, file), file.Sync(), file.Close()); err != nil {
 		return err
 	}
 	return writeJSON(m.Layout.file(r.Name, suspendedFile), s)
+}
+
+// unplug removes the devices that a resumed machine does not start with.
+func unplug(ctx context.Context, monitor *qemu.Monitor) error {
+	return errors.Join(monitor.RemoveShares(ctx, nil, destroyLimit), monitor.RemoveChannels(ctx, true))
+}
+
+// saveState writes the RAM and the devices of the machine that was started from r.
+func (l Layout) saveState(ctx context.Context, monitor *qemu.Monitor, r *Record, file *os.File) error {
+	if !r.usesVirtiofs() {
+		return monitor.Save(ctx, file)
+	}
+	ram, err := l.openRAM(r.Name)
+	if err != nil {
+		return err
+	}
+	defer ram.Close()
+	return monitor.SaveShared(ctx, file, ram)
+}
+
+// restoreState loads what saveState wrote.
+func (l Layout) restoreState(ctx context.Context, monitor *qemu.Monitor, r *Record, file *os.File) error {
+	if !r.usesVirtiofs() {
+		return monitor.Restore(ctx, file)
+	}
+	ram, err := l.openRAM(r.Name)
+	if err != nil {
+		return err
+	}
+	defer ram.Close()
+	return monitor.RestoreShared(ctx, file, ram)
 }
 
 // goOn undoes a failed suspend.
@@ -150,7 +180,7 @@ func (s *supervisor) restore(ctx context.Context) error {
 		return err
 	}
 	defer monitor.Close()
-	if err := monitor.Restore(ctx, file); err != nil {
+	if err := s.layout.restoreState(ctx, monitor, s.record, file); err != nil {
 		if words := qemu.Stderr(s.layout.Dir(name)); words != "" {
 			err = errors.New(words)
 		}

@@ -40,8 +40,14 @@ func (m Machine) Args() ([]string, error) {
 	for i, n := range m.NICs {
 		a.nic(i, n)
 	}
+	free := m.DiskPorts
 	for i, s := range m.Shares {
-		a.share(i, s)
+		if s.isVirtiofs() && m.MemoryFD != 0 {
+			free--
+			a.removableVirtiofs(s, diskPort(free))
+		} else {
+			a.share(i, s)
+		}
 	}
 	a.exports(m)
 	a.console(m.Console, m.arch().PC)
@@ -106,7 +112,10 @@ func (a *args) base(m Machine) {
 	if m.Padded {
 		memory = strconv.Itoa(m.MemoryMiB<<10+paddingKiB) + "K"
 	}
-	if m.usesVirtiofs() {
+	if m.MemoryFD != 0 { // since QEMU 8.1, x-ignore-shared does not apply to memory-backend-memfd
+		machine += ",memory-backend=ram"
+		a.add("-object", fmt.Sprintf("memory-backend-file,id=ram,size=%s,share=on,mem-path=/proc/self/fd/%d", memory, m.MemoryFD))
+	} else if m.usesVirtiofs() {
 		machine += ",memory-backend=ram"
 		a.add("-object", fmt.Sprintf("memory-backend-memfd,id=ram,size=%s,share=on", memory))
 	}

@@ -40,8 +40,15 @@ func (m Machine) check() error {
 	for i, n := range m.NICs {
 		n.check(fmt.Sprintf("nics[%d]", i), bad)
 	}
+	free := m.DiskPorts - m.removable()
 	for i, s := range m.Shares {
-		s.check(fmt.Sprintf("shares[%d]", i), bad)
+		field := fmt.Sprintf("shares[%d]", i)
+		s.check(field, bad)
+		if s.isVirtiofs() && m.MemoryFD != 0 {
+			if free--; free < 0 {
+				bad(field, "needs a port for virtiofs, and all %d are taken", m.DiskPorts)
+			}
+		}
 	}
 	for _, path := range m.sockets() {
 		if len(path) > maxSocketPath {

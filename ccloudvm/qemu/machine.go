@@ -25,6 +25,11 @@ type Machine struct {
 	VCPUs     int // at least 1
 	MemoryMiB int // at least 16
 
+	// MemoryFD, unless 0, is an empty memfd among [Launch.Files] that holds the RAM. Virtiofs
+	// shares then take the last of the DiskPorts, and can be removed and added while the machine
+	// runs. Save such a machine with [Monitor.SaveShared].
+	MemoryFD int
+
 	// Padded adds 8 KiB of memory; see [Hardware.LosesWrites].
 	Padded bool
 

@@ -28,12 +28,7 @@ func (m *Monitor) AddChannel(ctx context.Context, name string) (net.Conn, error)
 	defer ours.Close()
 	defer its.Close()
 	id := pluggedChannel + name
-	if err := m.give(ctx, id, its); err != nil {
-		return nil, err
-	}
-	address := map[string]any{"type": "fd", "data": map[string]any{"str": id}}
-	backend := map[string]any{"type": "socket", "data": map[string]any{"addr": address, "server": false}}
-	if err := m.Execute(ctx, "chardev-add", map[string]any{"id": id, "backend": backend}, nil); err != nil {
+	if err := m.addSocket(ctx, id, its); err != nil {
 		return nil, err
 	}
 	// QEMU would reuse the lowest number at once, while the guest may still have a link to it.
@@ -46,6 +41,28 @@ func (m *Monitor) AddChannel(ctx context.Context, name string) (net.Conn, error)
 		}
 	}
 	return nil, err
+}
+
+// addSocket adds a character backend for a connected socket.
+func (m *Monitor) addSocket(ctx context.Context, id string, socket *os.File) error {
+	if err := m.give(ctx, id, socket); err != nil {
+		return err
+	}
+	address := map[string]any{"type": "fd", "data": map[string]any{"str": id}}
+	backend := map[string]any{"type": "socket", "data": map[string]any{"addr": address, "server": false}}
+	return m.Execute(ctx, "chardev-add", map[string]any{"id": id, "backend": backend}, nil)
+}
+
+// removeSocket removes the character backend of an unplugged device, if there is one. It is busy
+// until QEMU has freed the device, a moment later.
+func (m *Monitor) removeSocket(ctx context.Context, id string) {
+	for range 50 {
+		refused, ok := errors.AsType[*CommandError](m.Execute(ctx, "chardev-remove", map[string]any{"id": id}, nil))
+		if !ok || strings.Contains(refused.Text, "not found") {
+			return
+		}
+		time.Sleep(2 * stateEvery)
+	}
 }
 
 // RemoveChannels unplugs the hot-plugged channels whose host end is closed, or every one if all is
@@ -64,10 +81,7 @@ func (m *Monitor) RemoveChannels(ctx context.Context, all bool) error {
 		if err := m.Execute(ctx, "device_del", id, nil); err != nil && !errors.As(err, new(*CommandError)) {
 			return err
 		}
-		// The backend is busy until QEMU has freed the device, a moment later.
-		for try := 0; try < 50 && errors.As(m.Execute(ctx, "chardev-remove", id, nil), new(*CommandError)); try++ {
-			time.Sleep(2 * stateEvery)
-		}
+		m.removeSocket(ctx, b.Label)
 	}
 	return nil
 }

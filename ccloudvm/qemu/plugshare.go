@@ -4,19 +4,20 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/google/renameio/v2"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // QEMU cannot add a 9p export while it runs, but it opens an export's path only when a device uses
 // it. So each port starts with two exports, one of them read-only, whose path is a symbolic link
 // that is created later.
-
-const pluggedPrefix = "plugged-"
 
 func export(port string, readOnly bool) string {
 	if readOnly {
@@ -36,9 +37,16 @@ func (a *args) exports(m Machine) {
 	}
 }
 
-// device is the device id of a hot-plugged share.
+// shareDevice matches the ids of removable shares, but not those of hot-plugged channels.
+var shareDevice = lazyregexp.New(`^(plugged|virtiofs)-[0-9a-f]{16}$`)
+
+// device is the id of a removable share's device and, for virtiofs, of its backend.
 func (s Share) device() string {
-	return fmt.Sprintf("%s%.8x", pluggedPrefix, sha256.Sum256(fmt.Appendf(nil, "%q %q %t", s.Tag, s.Path, s.ReadOnly)))
+	kind := "plugged"
+	if s.isVirtiofs() {
+		kind = "virtiofs"
+	}
+	return fmt.Sprintf("%s-%.8x", kind, sha256.Sum256(fmt.Appendf(nil, "%q %q %t", s.Tag, s.Path, s.ReadOnly)))
 }
 
 // AddShare plugs a 9p share with the security model none into a free port of the running machine,
@@ -61,8 +69,54 @@ func (m *Monitor) AddShare(ctx context.Context, links string, s Share) error {
 	}, nil)
 }
 
-// RemoveShares unplugs the shares that [Monitor.AddShare] added, except those in keep. The guest
-// must have unmounted them. If it does not release one within the limit, the error is [ErrHeld].
+func (a *args) removableVirtiofs(s Share, port string) {
+	id := s.device()
+	a.add("-chardev", "socket,id="+id+","+listener(s.Virtiofs, s.VirtiofsFD),
+		"-device", "vhost-user-fs-pci,id="+id+",bus="+port+",chardev="+id+",tag="+escape(s.Tag))
+}
+
+// AddVirtiofs is [Monitor.AddShare] for a virtiofs share and a machine with [Machine.MemoryFD]. If
+// the device is missing, it calls connect for a connection to virtiofsd, and hands that to QEMU.
+func (m *Monitor) AddVirtiofs(ctx context.Context, s Share, connect func() (*os.File, error)) error {
+	id := s.device()
+	present, err := m.devices(ctx)
+	if err != nil || present[id] {
+		return err
+	}
+	port, err := m.freePort(ctx, present)
+	if err != nil {
+		return err
+	}
+	connection, err := connect()
+	if err != nil {
+		return err
+	}
+	defer connection.Close()
+	m.removeSocket(ctx, id) // left by an interrupted call
+	if err := m.addSocket(ctx, id, connection); err != nil {
+		return err
+	}
+	return m.Execute(ctx, "device_add", map[string]any{"driver": "vhost-user-fs-pci", "id": id, "bus": port, "chardev": id, "tag": s.Tag}, nil)
+}
+
+// LostVirtiofsd reports whether the daemon of a removable virtiofs device has exited.
+func (m *Monitor) LostVirtiofsd(ctx context.Context) (bool, error) {
+	var backends []struct{ Label, Filename string }
+	if err := m.Execute(ctx, "query-chardev", nil, &backends); err != nil {
+		return false, err
+	}
+	for _, b := range backends {
+		if shareDevice.MatchString(b.Label) && strings.HasPrefix(b.Filename, "disconnected:") {
+			if present, err := m.devices(ctx); err != nil || present[b.Label] {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// RemoveShares unplugs the shares that are in ports, except those in keep. The guest must have
+// unmounted them. If it does not release one within the limit, the error is [ErrHeld].
 //
 // It reads the monitor's events.
 func (m *Monitor) RemoveShares(ctx context.Context, keep []Share, limit time.Duration) error {
@@ -71,10 +125,11 @@ func (m *Monitor) RemoveShares(ctx context.Context, keep []Share, limit time.Dur
 		return err
 	}
 	for id := range present {
-		if strings.HasPrefix(id, pluggedPrefix) && !slices.ContainsFunc(keep, func(s Share) bool { return s.device() == id }) {
+		if shareDevice.MatchString(id) && !slices.ContainsFunc(keep, func(s Share) bool { return s.device() == id }) {
 			if err := m.pull(ctx, id, limit); err != nil {
 				return err
 			}
+			m.removeSocket(ctx, id) // which ends a virtiofsd
 		}
 	}
 	return nil

@@ -20,13 +20,18 @@ const stateEvery = 10 * time.Millisecond
 // and belong to the state: who wants to go on from it must not have changed them. QEMU then has
 // nothing left to do but to quit, or to continue as if nothing had been.
 func (m *Monitor) Save(ctx context.Context, file *os.File) error {
+	return m.save(ctx, file, m.takesStateFiles(ctx))
+}
+
+// save hands QEMU the file itself if direct is set, and otherwise a pipe.
+func (m *Monitor) save(ctx context.Context, file *os.File, direct bool) error {
 	if err := m.Pause(ctx); err != nil {
 		return err
 	}
 	if err := m.Execute(ctx, "migrate-set-parameters", map[string]any{"max-bandwidth": int64(64) << 30}, nil); err != nil {
 		return err
 	}
-	if m.takesStateFiles(ctx) {
+	if direct {
 		return m.moveState(ctx, "migrate", file, nil)
 	}
 	ours, its, err := os.Pipe()
@@ -40,7 +45,11 @@ func (m *Monitor) Save(ctx context.Context, file *os.File) error {
 // [Machine.Incoming] and is otherwise the same. The machine is then paused. A state that does not
 // fit ends QEMU, which says why on its standard error.
 func (m *Monitor) Restore(ctx context.Context, file *os.File) error {
-	if m.takesStateFiles(ctx) {
+	return m.restore(ctx, file, m.takesStateFiles(ctx))
+}
+
+func (m *Monitor) restore(ctx context.Context, file *os.File, direct bool) error {
+	if direct {
 		return m.moveState(ctx, "migrate-incoming", file, nil)
 	}
 	its, ours, err := os.Pipe()

@@ -27,7 +27,7 @@ ${{- end}}
 ${{- range .Mounts}}
 - ${{beginTask $ (printf "Mounting %s" .Path)}}
 # The interrupt counts show later whether the set-up accessed the mount. ccloudvm adds it to /etc/fstab
-# afterwards, because every `systemctl daemon-reload` would access it.
-- mkdir -p ${{.Path}} && { grep -qF "${{.Tag}} ${{.Path}} " /proc/mounts || mount -t ${{.Type}} -o ${{.Options}} ${{.Tag}} ${{.Path}}; } && cat /proc/interrupts > /run/ccloudvm-mounted-${{.Tag}}
+# afterwards, because every `systemctl daemon-reload` would access it. stat waits for virtiofs to start.
+- mkdir -p ${{.Path}} && { grep -qF "${{.Tag}} ${{.Path}} " /proc/mounts || mount -t ${{.Type}} -o ${{.Options}} ${{.Tag}} ${{.Path}}; } && ${{if eq .Type "virtiofs"}}stat -f ${{.Path}} > /dev/null && ${{end}}cat /proc/interrupts > /run/ccloudvm-mounted-${{.Tag}}
 - ${{endTaskCheck $}}
 ${{- end}}
