@@ -7,6 +7,7 @@ that has just changed is moved forward.
 import _thread
 import ctypes
 import fcntl
+import glob
 import mmap
 import os
 import re
@@ -31,6 +32,7 @@ MAX_STAND_INS = 8  # extensions in one round, and files that are tried for each
 MAX_FORMER = 256  # replaced directories whose watchers still get events
 REPORTED = 1 << 32  # ours: the host has reported this change back
 ECHO_SECONDS = 1.0  # how long the host may take to report a change that the guest made
+NOTICE_SECONDS = 0.3  # how long a watcher may take to see that a directory is gone
 LOOKUPS_PER_SECOND = 50000  # how fast a guest may fill its cache
 LOCKS = "/run/ccloudvm-watch"  # unshare.sh waits on these
 
@@ -94,8 +96,10 @@ class Mount:
         self.retired: List[int] = []  # pins to close at the end of the batch
         self.former: List[Tuple[bytes, int]] = []  # pins of directories that the host replaced
         self.active: Set[bytes] = set()  # directories in which this batch has changes
+        self.leaving: Dict[bytes, Tuple[int, int]] = {}  # pins of deleted directories, and rounds
 
     def close(self) -> None:
+        self.retired += [fd for fd, _ in self.leaving.values()]
         for fd in [self.inotify, *self.pins.values(), *self.retired, *(fd for _, fd in self.former), self.root, self.lock]:
             os.close(fd)
 
@@ -151,6 +155,13 @@ class Mount:
         if self.virtiofs and (event != b"-" or path in self.watch_of):
             with suppress(OSError):
                 self.refresh(path, echo)
+        if path in self.leaving:
+            (self.retired.append if pin == b"d" else os.close)(self.leaving.pop(path)[0])
+        if event == b"x" and not (echo or self.virtiofs) and path in self.watch_of:
+            self.leaving[path] = os.dup(self.pins[path]), self.round
+        elif pin != b"d" and event in (b"w", b"a"):  # a pin below it would keep it a directory
+            for below in [p for p in self.leaving if p.startswith(path + b"/")]:
+                os.close(self.leaving.pop(below)[0])
         try:
             if keep:
                 self.pin(path, pin == b"d")
@@ -286,6 +297,19 @@ class Mount:
                     self.notify(b"w", -1, path)
                     return
 
+    def release_directories(self) -> None:
+        """Keeps the 9p inode of a directory that returns before its watchers have seen it go.
+
+        They would get no events for a new one. The wait is only for watched directories, because
+        the guest cannot create a pinned directory again.
+        """
+        pins = [fd for fd, deleted in self.leaving.values() if deleted == self.round]
+        if pins and is_watched(pins):
+            time.sleep(NOTICE_SECONDS)
+        for path, (fd, deleted) in list(self.leaving.items()):
+            if self.round > deleted + 1 or not os.path.isdir("/proc/self/fd/%d" % fd):
+                os.close(self.leaving.pop(path)[0])
+
     def end_batch(self, backlog: bool) -> None:
         for path, owner in self.changed.items():
             if path in self.watch_of:
@@ -298,6 +322,7 @@ class Mount:
                     os.chown("/proc/self/fd/%d" % fd, os.fstat(fd).st_uid, -1)
                 self.read_events(ignored=path)
         self.active.clear()
+        self.release_directories()
         if not backlog:
             for missed, born in list(self.missed.values())[:MAX_STAND_INS]:
                 self.stand_in(missed, born)
@@ -305,6 +330,21 @@ class Mount:
         for fd in self.retired:
             os.close(fd)
         self.changed, self.retired, self.backlog = {}, [], backlog
+
+
+def is_watched(pins: List[int]) -> bool:
+    """Reports whether any program has an inotify watch on one of the inodes."""
+    def inodes(info: str, pattern: bytes, base: int) -> Set[int]:
+        with open(info, "rb") as file:
+            return {int(number, base) for number in re.findall(pattern, file.read())}
+
+    wanted = {n for fd in pins for n in inodes("/proc/self/fdinfo/%d" % fd, rb"ino:\s(\d+)", 10)}
+    for link in glob.glob("/proc/[0-9]*/fd/*"):
+        with suppress(OSError):
+            if os.readlink(link) == "anon_inode:inotify":
+                if wanted & inodes(link.replace("/fd/", "/fdinfo/"), rb" ino:(\w+)", 16):
+                    return True
+    return False
 
 
 def distance(a: bytes, b: bytes) -> int:

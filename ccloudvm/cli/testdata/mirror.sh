@@ -35,5 +35,5 @@ cd "$1"
 micromamba create -qy -p "$PWD/rootfs/opt" --relocate-prefix /opt -c conda-forge postgresql=17
 mapfile -t libraries < <(ldd rootfs/opt/bin/{postgres,psql,initdb} | grep -o '\s/\S*' | xargs realpath -s | sort -u)
 tar -chPf postgres.tar --transform "s,^$PWD/rootfs,,;s,^/,," "${libraries[@]}" \
-	"$PWD"/rootfs/opt/{bin/{postgres,psql,initdb},lib/{plpgsql,dict_snowball}.so,share/{*.*,timezonesets,tsearch_data,zoneinfo/UTC}}
+	"$PWD"/rootfs/opt/{bin/{postgres,psql,initdb},lib/{plpgsql,dict_snowball}.so,share/{*.*,extension/plpgsql*,timezonesets,tsearch_data,zoneinfo/UTC}}
 touch complete
