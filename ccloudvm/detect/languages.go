@@ -183,6 +183,7 @@ func (d *detector) dotnet(dir string) {
 
 func (d *detector) elixir(dir string) {
 	d.need("erlang")
+	d.addPackages("autoconf", "libncurses-dev") // on Debian, mise compiles Erlang
 	d.require("elixir", submatch(mixElixir, d.text(dir, "mix.exs")), path.Join(dir, "mix.exs"))
 	if d.first(dir, "mix.lock") == "" {
 		return

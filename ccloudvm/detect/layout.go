@@ -20,7 +20,8 @@ var (
 	applicationDir = lazyregexp.New(`(?i)(^|[-_.])(front-?end|back-?end|web|webapp|webui|ui|client|server|api|app|src|assets)($|[-_.])`)
 )
 
-// findProjects looks for manifests at the top, one level below, and in directories such as apps.
+// findProjects looks for manifests at the top, one level below, and in directories such as apps, or
+// such as ui if that has none itself.
 func (d *detector) findProjects() {
 	queue := []string{"."}
 	for i := 0; i < min(len(queue), maxDirectories); i++ {
@@ -28,10 +29,11 @@ func (d *detector) findProjects() {
 		if dir != "." && d.first(dir, "docusaurus.config.js", "docusaurus.config.ts", "mkdocs.yml") != "" && !applicationDir.MatchString(dir) {
 			continue
 		}
-		if slices.ContainsFunc(languages, func(l language) bool { return d.first(dir, l.manifests...) != "" }) {
+		isProject := slices.ContainsFunc(languages, func(l language) bool { return d.first(dir, l.manifests...) != "" })
+		if isProject {
 			d.projects = append(d.projects, dir)
 		}
-		if dir == "." || groupDir.MatchString(dir) {
+		if dir == "." || groupDir.MatchString(dir) || !isProject && path.Dir(dir) == "." && applicationDir.MatchString(dir) {
 			queue = append(queue, slices.DeleteFunc(d.subdirectories(dir), isAuxiliary)...)
 		}
 	}

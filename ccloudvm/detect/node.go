@@ -110,6 +110,9 @@ func (d *detector) nodeInstall(dir string, manifest packageJSON, problem *string
 		name, version = shortForm(declared[0], "name"), shortForm(declared[0], "version")
 	}
 	version, _, _ = strings.Cut(version, "+") // a checksum follows
+	if name == "yarn" && isClassicYarn(version) && strings.Count(version, ".") < 2 {
+		version = "" // "1.0" means classic Yarn, not its first release
+	}
 	if name == "" && d.first(dir, "pnpm-workspace.yaml") != "" {
 		name = "pnpm"
 	}

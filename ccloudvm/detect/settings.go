@@ -11,7 +11,7 @@ import (
 var (
 	essentialVariable = lazyregexp.New(`(?m)^(DATABASE_URL|APP_KEY|\w*SECRET(_KEY)?)=`)
 	// databaseServer matches the configuration of Rails and Phoenix applications that need one.
-	databaseServer = lazyregexp.New(`adapter: (postg|mysql|trilogy)|\{:(postgrex|myxql),`)
+	databaseServer = lazyregexp.New(`adapter: .*(postg|mysql|trilogy)|\{:(postgrex|myxql),`)
 )
 
 // checkSettings notes what the servers outside Compose probably lack.
