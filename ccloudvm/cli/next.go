@@ -34,7 +34,7 @@ func (c *command) next(ctx context.Context) error {
 	program := terminal.Program("ccloudvm")
 	lacks := slices.ContainsFunc(packages.For(packages.Machines), func(n packages.Need) bool { return !n.Optional && !n.Here() })
 	var own []string
-	if p, _ := project.Find(m); p != nil {
+	if p, _ := project.FindOrDetect(m); p != nil {
 		own, _ = p.Names()
 		fmt.Fprintf(table, "  %s up\tcreate or start this project's VMs\n", program)
 	}

@@ -55,6 +55,18 @@ func TestProjectWithoutAFileFollowsItsRepository(t *testing.T) {
 	f.says(fmt.Sprint(f.m.List(t.Context())), `its directory "~/my app" is gone`)
 }
 
+func TestRepositoryWithoutAVMDoesNotUseThatOfAnother(t *testing.T) {
+	f := newFixture(t, "")
+	require.NoError(t, os.Remove(f.home+"/my app/"+File))
+	f.write("my app/package.json", "{}")
+	f.stopped().write("other/.git/HEAD", "")
+	for dir, want := range map[string]string{"other": "~/other has no VM", "outside": "<nil>"} {
+		f.m.Caller.WorkDir = f.home + "/" + dir
+		_, err := Resolve(f.m, "")
+		f.says(fmt.Sprint(err), want)
+	}
+}
+
 func TestDeletedFileIsNotReplacedByDetection(t *testing.T) {
 	f := newFixture(t, "project: {guest_only: [data]}").stopped()
 	require.NoError(t, os.Remove(f.home+"/my app/"+File))

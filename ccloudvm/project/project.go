@@ -160,9 +160,16 @@ func (p *Project) hasProjectKey() bool { return projectKey.MatchString(readIn(p.
 
 // Current returns the project that a command without a name refers to, or nil. Until up has run
 // there, a file without the key project may be a plain workload. It then counts as a project only
-// if other projects have VMs, which the command must not select by accident.
+// if other projects have VMs, which the command must not select by accident. A repository without
+// a file counts only if another such repository has a VM.
 func Current(m *instance.Manager) (*Project, error) {
 	p, err := Find(m)
+	if p == nil && err == nil {
+		if all, _ := records(m); slices.ContainsFunc(all, func(r *instance.Record) bool { return r.Project.Detected != "" }) {
+			p, _ = FindOrDetect(m) // the working directory may be gone
+		}
+		return p, nil
+	}
 	if p == nil || len(p.vms) > 0 {
 		return p, err
 	}
