@@ -151,8 +151,8 @@ git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -q
 	d.onHost(`git worktree add -q ../second; cd ../second; echo '{"scripts": {"dev": "python -m http.server 5173"}}' > package.json`)
 	d.dir = filepath.Dir(main) + "/second"
 	d.up("http://localhost:5174", "--trust")
-	if d.downloads.Load() != downloads {
-		t.Error("the second checkout has downloaded the tools again")
+	if d.downloads.Load() != downloads || !strings.Contains(d.said, "wake: ok") {
+		t.Error("the second checkout has not resumed from the cached set-up")
 	}
 	d.prints(" M package.json", "run", "--", "git", "status", "--short")
 	d.must("quit", "app")

@@ -67,10 +67,10 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 		if s.Backend != ccloudvm.BackendSync {
 			m.Shares = append(m.Shares, deviceOf(s))
 		}
-		if isVirtiofs(s) {
-			m.MemoryFD = firstExtraFD
-			m.DiskPorts++
-		}
+	}
+	if served := len(m.Shares) - len(withoutVirtiofs(m.Shares)); served > 0 {
+		// A worktree also mounts its repository. With a spare port, it fits the RAM snapshot of a clone.
+		m.MemoryFD, m.DiskPorts = firstExtraFD, m.DiskPorts+max(2, served)
 	}
 	if vm.QEMUPort != 0 {
 		m.Console.Debug = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(vm.QEMUPort))
