@@ -101,8 +101,9 @@ def main(tools: List[str]) -> None:
     if not os.path.exists(MISE):
         with tempfile.NamedTemporaryFile(dir="/var/tmp") as archive:
             download(archive)
-            unpack = 'tar -xOzf "$1" package/bin/mise > "$0~"; chmod 755 "$0~"; sync; mv "$0~" "$0"'
-            as_root(unpack, MISE, archive.name)
+            # A sync of all file systems would count as an access to each virtiofs mount.
+            unpack = 'tar -xOzf "$1" package/bin/mise > "$0~"; chmod 755 "$0~"; sync "$0~"'
+            as_root(unpack + '; mv "$0~" "$0"', MISE, archive.name)
     configure()
     if tools and subprocess.run([MISE, "install", "--yes", "--quiet", *tools]).returncode != 0:
         sys.exit(1)
