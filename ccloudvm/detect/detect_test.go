@@ -116,6 +116,8 @@ var projects = []struct {
 		"go=1.26; node=24", "my tool/node_modules", "", ""},
 	{"front end two levels down", files{"UI/Web/package.json": vite, "UI/Web/api/package.json": vite},
 		"node=24", "UI/Web/node_modules", "cd UI/Web && " + npm + "; cd UI/Web && npm run dev &", ""},
+	{"Vue CLI", files{"package.json": `{"scripts": {"serve": "vue-cli-service serve"}}`},
+		"node=24", "node_modules", npm + "; npm run serve &", ""},
 	{"mise", files{"mise.toml": "[tools]\ngo = {version = '1.25'}\njq = '1'\n[tasks.dev]"},
 		"go=1.25", "", "mise install; mise run dev &", ""},
 	{"Rails", files{"Gemfile": "ruby '~> 3.3.1'", "Gemfile.lock": "", "bin/dev": "", "config/database.yml": "adapter: postgresql"},

@@ -166,6 +166,9 @@ func (d *detector) nodeServer(dir, manager string, manifest packageJSON, problem
 	if runsBuild.MatchString(manifest.Scripts["dev"]) {
 		names = slices.Insert(names, 0, "dev:watch")
 	}
+	if strings.Contains(manifest.Scripts["serve"], "vue-cli-service serve") { // others may serve a build
+		names = append(names, "serve")
+	}
 	for _, name := range names {
 		script := manifest.Scripts[name]
 		if script == "" {
