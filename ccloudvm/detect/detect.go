@@ -96,6 +96,10 @@ func (d *detector) detect() {
 			}
 		}
 	}
+	// A repository of plain scripts has version files, but no manifest.
+	d.versionFiles("node", ".", ".nvmrc", ".node-version")
+	d.versionFiles("python", ".", ".python-version")
+	d.versionFiles("ruby", ".", ".ruby-version")
 	d.nodeFromDockerfile()
 	d.leaveOutSideProjects()
 	d.devScript(hasDevTask)

@@ -183,6 +183,7 @@ func TestVersions(t *testing.T) {
 		{python(">=3.9, !=3.12.*, <3.13"), "python=3.11; uv=latest", ""},
 		{files{"pyproject.toml": "a=" + strings.Repeat("[", maxFileSize-2)}, "uv=latest", "cannot be read"},
 		{files{"package.json": `{"packageManager": "yarn@1.0"}`}, "node=24; npm:yarn=1.22.22", ""},
+		{files{".nvmrc": "22", ".python-version": "3.12", ".ruby-version": "3.3"}, "node=22; python=3.12; ruby=3.3", ""},
 		{files{"go.mod": "go 1.30.2"}, "go=1.30", ""},
 		{files{".tool-versions": "nodejs 22.1.0\r\npnpm 9"}, "node=22.1.0; npm:pnpm=9", ""},
 		{files{"Gemfile": "", ".ruby-version": "ruby-3.3.1@shop"}, "ruby=3.3.1", ""},
