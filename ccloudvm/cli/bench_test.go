@@ -132,6 +132,45 @@ func BenchmarkCreateCiao(b *testing.B) {
 	report(b, took)
 }
 
+// BenchmarkRepository uses a repository of 3,000 files whose tools are cached. It compares the time
+// to a shell with that of a cached create, and `git status` with that on the guest's disk.
+func BenchmarkRepository(b *testing.B) {
+	d := newDeveloper(b)
+	shell := func(args ...string) float64 {
+		d.call("", "delete", "--all")
+		// git would read the contents of recent files.
+		d.generate(`git init -q app; cd app; echo 24 > .nvmrc
+for dir in $(seq 200); do mkdir $dir; for file in $(seq 15); do echo $dir $file > $dir/$file; done; done
+touch -d yesterday */*; git add .; git -c user.name=a -c user.email=a@example.com -c gc.auto=0 commit -qm files`)
+		return d.timed(append(args, "--image", "build")...) + d.timed("run", "--", "true")
+	}
+	create := []string{"create", "debian-13", "--mount", "path-project,none," + b.TempDir()}
+	shell(create...)
+	shell("up")
+	took, downloads := map[string][]float64{}, d.downloads.Load()
+	add := func(unit string, value float64) { took[unit] = append(took[unit], value) }
+	for b.Loop() {
+		created, up := shell(create...), shell("up")
+		add("create-s", created)
+		add("up-s", up)
+		add("up/create", up/created)
+	}
+	add("downloads", float64(d.downloads.Load()-downloads))
+
+	// The pause lets virtiofs's cache of attributes expire.
+	for line := range strings.Lines(d.must("run", "--", "bash", "-ec", `cp -a . /var/tmp/app; git -C /var/tmp/app status > /dev/null
+TIMEFORMAT=%R; status() { sleep 2; { time git -C "$1" status > /dev/null; } 2>&1; }
+for round in $(seq 9); do echo $(status .) $(status /var/tmp/app); done`)) {
+		var mounted, disk float64
+		_, err := fmt.Sscan(line, &mounted, &disk)
+		require.NoError(b, err)
+		add("git-mount-s", mounted)
+		add("git-disk-s", disk)
+		add("git-mount/disk", mounted/disk)
+	}
+	report(b, took)
+}
+
 // BenchmarkList times what people type most while fifty machines run, of which one is stuck. It
 // also says what the supervisor of one takes: memory, and processor time while nothing happens.
 func BenchmarkList(b *testing.B) {

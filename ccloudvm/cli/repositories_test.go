@@ -245,26 +245,3 @@ func TestDevelopmentVMContainers(t *testing.T) {
 		t.Errorf("an interrupted command is still running in the container: exit code %d", code)
 	}
 }
-
-// BenchmarkSecondRepository compares the time to a shell in a repository whose tools are cached
-// with that of a cached create.
-func BenchmarkSecondRepository(b *testing.B) {
-	d := newDeveloper(b)
-	shell := func(args ...string) float64 {
-		d.generate("git init -q app; echo 24 > app/.nvmrc")
-		defer d.must("delete", "--all")
-		return d.timed(append(args, "--image", "build")...) + d.timed("run", "--", "true")
-	}
-	create := []string{"create", "debian-13", "--mount", "path-project,none," + b.TempDir()}
-	shell(create...)
-	shell("up")
-	took, downloads := map[string][]float64{}, d.downloads.Load()
-	for b.Loop() {
-		created, up := shell(create...), shell("up")
-		for unit, value := range map[string]float64{"create-s": created, "up-s": up, "up/create": up / created} {
-			took[unit] = append(took[unit], value)
-		}
-	}
-	took["downloads"] = []float64{float64(d.downloads.Load() - downloads)}
-	report(b, took)
-}
