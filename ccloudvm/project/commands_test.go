@@ -95,9 +95,11 @@ func TestFailedServerFailsUp(t *testing.T) {
 func TestServerNeedNotListen(t *testing.T) {
 	s := newShell(t)
 	var out strings.Builder
-	vm := s.vm("sleep 600 &")
+	require.NoError(t, syscall.Mkfifo(s.home+"/crashed", 0o600))
+	vm := s.vm("echo waiting for changes; : > crashed; sleep 600 &", "cat crashed")
 	vm.patience = 0
 	require.NoError(t, vm.run(t.Context(), nil, s.options(&out)))
+	s.says(&out, "output ends with:\nwaiting for changes\n")
 	s.says(&out, "is running, but no port")
 }
 

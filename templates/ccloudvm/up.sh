@@ -102,17 +102,30 @@ any_listens() {
   return 1
 }
 
+# show_output ID prints the end of a server's output, unless that is unchanged.
+show_output() {
+  _last=$(tail -c 4000 "$_dir/$1.log" | tail -n 10)
+  [ "$_last" = "$_shown" ] || printf '%s: a server does not listen yet; its output ends with:\n%s\n' "$_vm" "$_last" >&2
+  _shown=$_last
+}
+
 # await NUMBER ID waits until a new server listens or ends. All servers share one deadline, which is
-# the long one while none of them listens.
+# the long one while none of them listens. A long wait shows the server's output, because watchers such
+# as nodemon keep running after a crash.
 await() {
   [ ! -e "$_dir/$2.awaited" ] || return 0
   now
   : "${_since:=$_now}"
+  _show_at=$((_now + 15)) _shown=
   while running "$2" && ! ports; do
     now
     if [ $((_now - _since)) -ge "$_long" ] || { [ $((_now - _since)) -ge "$_patience" ] && any_listens; }; then
-      ! running "$2" || ports || echo "silent $1"
+      ! running "$2" || ports || { show_output "$2"; echo "silent $1"; }
       break
+    fi
+    if [ "$_now" -ge "$_show_at" ]; then
+      show_output "$2"
+      _show_at=$((_now + 15))
     fi
     sleep 0.5
   done
