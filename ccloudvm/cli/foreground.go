@@ -10,17 +10,25 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
+	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// foreground runs a command or a shell of the user. In a project's VM, it enters the dev container,
-// and forwards the ports that open meanwhile from localhost.
+// foreground runs a command or a shell of the user. In a project's VM, it repairs the guest_only
+// mounts, enters the dev container, and forwards the ports that open meanwhile from localhost.
 func (c *command) foreground(ctx context.Context, m *instance.Manager, name string, cmd guest.Command, s session) error {
 	r, err := m.Record(name)
 	if err != nil {
 		return err
 	}
 	m.AwaitFileEvents(ctx, name)
+	s.prepare = func(client *guest.Client) {
+		if restored, err := project.RestoreGuestOnly(ctx, client, r); err != nil {
+			c.say("warning: %v; run `%s`", err, terminal.Printable(m.UpCommand(name)))
+		} else if restored {
+			c.say("ccloudvm: mounted the guest's own %s again; removing such a directory on the host does not empty it", guestOnlyData(m, name))
+		}
+	}
 	if r.Project != nil && r.Project.DevContainer != "" && r.Complete && !s.vm {
 		cmd = project.InDevContainer(cmd)
 	}

@@ -26,6 +26,8 @@ type session struct {
 	agent bool     // forward the SSH agent
 	vm    bool     // stay outside a dev container
 	env   []string // the values of --env
+
+	prepare func(*guest.Client) // if not nil, runs before the command
 }
 
 // flags returns the flags that run and connect share.
@@ -91,6 +93,9 @@ func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string,
 		if err := forwardAgent(client); err != nil {
 			return err
 		}
+	}
+	if s.prepare != nil {
+		s.prepare(client)
 	}
 	began, failed := time.Now(), false
 	defer func() { // after the terminal has left raw mode

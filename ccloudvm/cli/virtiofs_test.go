@@ -32,6 +32,12 @@ func TestDevelopmentVMVirtiofs(t *testing.T) {
 		mounted()
 	}
 
+	p.must("run", "--", "touch", "modules/kept")
+	p.onHost("rmdir modules; sleep 2") // the guest caches the name for a second
+	if p.must("run", "--", "test", "-e", "modules/kept"); !strings.Contains(p.said, "modules again") {
+		t.Error("run does not say that it has mounted a guest_only directory again")
+	}
+
 	p.must("run", "--", "sudo", "systemd-run", "--unit=container", "--service-type=exec", "unshare", "--mount", "sleep", "infinity")
 	if code, _ := p.call("", "suspend"); code != exitState || !strings.Contains(p.said, "a container") {
 		t.Errorf("suspend while another namespace has the mount: exit code %d", code)

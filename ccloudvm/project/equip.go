@@ -2,6 +2,7 @@ package project
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -38,6 +39,27 @@ func (p *Project) equip(ctx context.Context, vm *VM, packages []string, o Option
 		return err
 	}
 	return p.m.Amend(ctx, r.Name, func(r *instance.Record) { r.Project.Pending = false })
+}
+
+// RestoreGuestOnly mounts the guest_only directories again if one is no longer mounted, and reports
+// whether it did. The guest's kernel detaches such a mount when the host removes the directory
+// beneath it, as `git clean` does.
+func RestoreGuestOnly(ctx context.Context, client *guest.Client, r *instance.Record) (bool, error) {
+	if len(GuestOnly(r)) == 0 || !r.Complete || r.Project.Pending || r.Orphaned() != "" {
+		return false, nil
+	}
+	check := []string{"sh", "-c", `while [ $# -gt 0 ]; do [ "$1" -ef "$2" ] || exit; shift 2; done`, "sh"}
+	for _, b := range r.Project.Binds {
+		if inside(guestOnlyDir, b.From) {
+			check = append(check, b.From, b.To)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err := client.Run(ctx, guest.Command{Argv: check}); !errors.As(err, new(*guest.ExitError)) {
+		return false, nil // the user's command reports a lost connection
+	}
+	return true, instance.SetBinds(ctx, client, r.User, r.Project.Binds)
 }
 
 func install(ctx context.Context, client *guest.Client, r *instance.Record, packages []string, o Options) error {
