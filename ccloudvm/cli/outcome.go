@@ -52,6 +52,8 @@ func (c *command) sayOutcome(ctx context.Context, m *instance.Manager, p *projec
 	case hasURL:
 	case vm.DevContainer:
 		c.say("There is no URL yet. Start the application with `ccloudvm run -- COMMAND`, on one of the forwardPorts of devcontainer.json.")
+	case p.Incomplete:
+		c.say("There is no URL. Fix what the note above names, and repeat `ccloudvm up`.")
 	case vm.Serves(endpoints):
 		c.say("There is no URL, because no server has answered an HTTP request yet. See `ccloudvm logs --follow %s`, and repeat `ccloudvm up`.", vm.Name)
 	case p.HasFile():

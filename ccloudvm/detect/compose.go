@@ -180,7 +180,7 @@ func (d *detector) composeProblem(s *stack, services []string) string {
 	case s.unset != "" && d.first(".", ".env") == "" && d.sampleOf(".env") != "":
 		return d.needEnvFile(file, ".env")
 	case s.unset != "":
-		d.note("%s is not started, because it needs the variable %s; set it in .env.", file, s.unset)
+		d.block("%s is not started, because it needs the variable %s; set it in .env.", file, s.unset)
 		return "needs " + s.unset
 	case s.external != "":
 		d.note("%s is not started, because its network or volume %s is external; create that in `project.up` first.", file, s.external)

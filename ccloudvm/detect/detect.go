@@ -26,6 +26,8 @@ type Result struct {
 	File  string   // the text of ccloudvm.yaml
 	Notes []string // what the user must know, one sentence each
 	Found bool     // the top directory has a manifest, manage.py or a Compose file
+	// Incomplete is set if commands are left out until the user repairs or adds a file that a note names.
+	Incomplete bool
 }
 
 // A language is detected in each directory that has one of its manifests.
@@ -84,7 +86,7 @@ func Project(files fs.FS, o Options) (Result, error) {
 		d.need(devContainerCLI)
 	}
 	file, err := d.render()
-	return Result{File: file, Notes: d.notes, Found: found}, err
+	return Result{File: file, Notes: d.notes, Found: found, Incomplete: d.incomplete}, err
 }
 
 func (d *detector) detect() {

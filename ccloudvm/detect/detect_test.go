@@ -215,6 +215,14 @@ func TestFound(t *testing.T) {
 	}
 }
 
+func TestIncomplete(t *testing.T) {
+	for text, want := range map[string]bool{"services: [": true, "services: {a: {build: ., env_file: .env}}": true, "services: {a: {image: a}}": false} {
+		if got, err := Project(files{"compose.yaml": text}.fs(), Options{}); err != nil || got.Incomplete != want {
+			t.Errorf("%s: got %v, %v, want %v", text, got.Incomplete, err, want)
+		}
+	}
+}
+
 func TestDevContainer(t *testing.T) {
 	const name = ".devcontainer/go/devcontainer.json"
 	dir := files{name: "{}", "package.json": vite}.fs()

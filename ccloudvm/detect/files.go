@@ -133,14 +133,14 @@ func (d *detector) parse(name string, parser func(text string) error) (problem s
 		err = parser(text)
 	}
 	if err == nil && slices.Contains(data, 0) && slices.Contains(needsUTF8, path.Ext(name)) {
-		d.note("%s has an encoding that its tools reject; save it as UTF-8.", name)
+		d.block("%s has an encoding that its tools reject; save it as UTF-8.", name)
 		return name + " is not UTF-8"
 	}
 	if err == nil {
 		return ""
 	}
 	cause, _, _ := strings.Cut(err.Error(), "\n")
-	d.note("%s cannot be read (%s); fix it to have it used.", name, clip.Runes(cause, 120))
+	d.block("%s cannot be read (%s); fix it to have it used.", name, clip.Runes(cause, 120))
 	return name + " cannot be read"
 }
 

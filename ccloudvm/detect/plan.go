@@ -24,6 +24,7 @@ type plan struct {
 	devContainer string
 	comments     []string
 	notes        []string
+	incomplete   bool
 }
 
 // A phase orders the commands of `up`.
@@ -70,6 +71,12 @@ func (p *plan) note(format string, args ...any) {
 	if len(p.notes) < maxNotes {
 		p.notes = appendNew(p.notes, sanitize(fmt.Sprintf(format, args...)))
 	}
+}
+
+// block is like note, for a problem that keeps commands from running.
+func (p *plan) block(format string, args ...any) {
+	p.note(format, args...)
+	p.incomplete = true
 }
 
 func (p *plan) render() (string, error) {

@@ -39,7 +39,7 @@ func (d *detector) needEnvFile(user, name string) string {
 	if sample := d.sampleOf(name); safeName.MatchString(sample) && safeName.MatchString(name) {
 		remedy = "run `cp " + shellWord(sample) + " " + shellWord(name) + "`"
 	}
-	d.note("%s is not started, because %s is missing; %s, and uncomment the command if you have a ccloudvm.yaml.", user, name, remedy)
+	d.block("%s is not started, because %s is missing; %s, and uncomment the command if you have a ccloudvm.yaml.", user, name, remedy)
 	return "needs " + name
 }
 

@@ -109,7 +109,7 @@ func (p *Project) detectMissingFile(o Options) error {
 	if err != nil {
 		return err
 	}
-	p.detected, p.notes = []byte(found.File), found.Notes
+	p.detected, p.notes, p.Incomplete = []byte(found.File), found.Notes, found.Incomplete
 	if r := p.vm(""); r == nil || r.Project.Detected != p.detectedDigest() {
 		o.Say("%s has no %s, so this one is used. `ccloudvm init` there saves it for editing.", p.Dir, File)
 		for line := range strings.Lines(found.File) {
