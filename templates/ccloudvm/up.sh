@@ -104,7 +104,7 @@ any_listens() {
 
 # show_output ID prints the end of a server's output, unless that is unchanged.
 show_output() {
-  _last=$(tail -c 4000 "$_dir/$1.log" | tail -n 10)
+  _last=$(tail -c 8000 "$_dir/$1.log" | tail -n 20)
   [ "$_last" = "$_shown" ] || printf '%s: a server does not listen yet; its output ends with:\n%s\n' "$_vm" "$_last" >&2
   _shown=$_last
 }
