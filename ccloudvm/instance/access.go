@@ -55,7 +55,11 @@ func (m *Manager) loadRunning(name string) (*Record, Run, error) {
 		return nil, Run{}, err
 	}
 	if _, running := m.process(name); !running {
-		return nil, Run{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is not running: start it with `%s`", name, m.StartCommand(name))}
+		text := fmt.Sprintf("%s is not running: start it with `%s`", name, m.StartCommand(name))
+		if gone := r.Orphaned(); gone != "" {
+			text = name + " is not running, and " + gone
+		}
+		return nil, Run{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: text}
 	}
 	run, _ := m.Layout.run(name)
 	return r, run, nil

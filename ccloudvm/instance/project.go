@@ -164,7 +164,7 @@ func (m *Manager) checkProjectIdle(ctx context.Context, r *Record) error {
 		return nil
 	}
 	return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(
-		"%s cannot be suspended while a mounted directory is in use by %.200s: end these programs, or shut the VM down with `ccloudvm stop %[1]s`",
+		"%s cannot be suspended while a mounted directory is in use by %.200s: end these programs, which may be the project's servers, or shut the VM down with `ccloudvm stop %[1]s`",
 		r.Name, strings.ReplaceAll(strings.TrimSpace(out), "\n", ", "))}
 }
 

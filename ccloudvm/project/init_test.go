@@ -53,6 +53,7 @@ func TestProjectWithoutAFileFollowsItsRepository(t *testing.T) {
 	f.says(fmt.Sprint(r.Version, r.Spec.Tools, r.Project.Pending, GuestOnly(r), r.Project.Localhost), "7 map[node:22] true [data node_modules] map[3000:3001]")
 	require.NoError(t, os.RemoveAll(f.home+"/my app"))
 	f.says(fmt.Sprint(f.m.List(t.Context())), `its directory "~/my app" is gone`)
+	f.says(fmt.Sprint(f.m.Enter(t.Context(), "my-app")), "run `ccloudvm up` where it is now")
 }
 
 func TestRepositoryWithoutAVMDoesNotUseThatOfAnother(t *testing.T) {
