@@ -16,8 +16,8 @@ import (
 type Options struct {
 	// DevContainer selects the repository's dev container instead of its languages.
 	DevContainer bool
-	// GuestOnly lists the directories that the project's VM already keeps on its disk. A Compose
-	// bind directory among them stays guest_only even if the host's is no longer empty.
+	// GuestOnly lists the directories that the project's VM already keeps on its disk. They
+	// stay guest_only while the host's are empty, and a Compose bind directory does so in any case.
 	GuestOnly []string
 }
 
@@ -108,6 +108,12 @@ func (d *detector) detect() {
 	d.leaveOut(miseProblem, func(command) bool { return true })
 	d.compose()
 	d.checkSettings()
+	// A database must not lose its directory while its Compose file is broken or on another branch.
+	for _, dir := range d.options.GuestOnly {
+		if d.isEmpty(dir) {
+			d.keepInGuest(dir)
+		}
+	}
 }
 
 func (d *detector) findDevContainer() string {

@@ -207,6 +207,13 @@ func TestGuestOnlyHidesNothing(t *testing.T) {
 	}
 }
 
+func TestGuestOnlyOutlivesItsComposeFile(t *testing.T) {
+	dir := files{"compose.yaml": "services: [", "tracked/file": ""}.fs()
+	if got := summarize(t, dir, Options{GuestOnly: []string{"data", "tracked"}}).guestOnly; got != "data" {
+		t.Errorf("guest_only is %q, want data", got)
+	}
+}
+
 func TestFound(t *testing.T) {
 	for name, want := range map[string]bool{"manage.py": true, "compose.yml": true, "web/go.mod": false, "go.mod/a": false} {
 		if got, err := Project(files{name: ""}.fs(), Options{}); err != nil || got.Found != want {
