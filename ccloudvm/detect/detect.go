@@ -26,7 +26,7 @@ type Result struct {
 	File  string   // the text of ccloudvm.yaml
 	Notes []string // what the user must know, one sentence each
 	Found bool     // the top directory has a manifest, manage.py or a Compose file
-	// Incomplete is set if commands are left out until the user repairs or adds a file that a note names.
+	// Incomplete is set if commands are left out until the user fixes what a note names.
 	Incomplete bool
 }
 

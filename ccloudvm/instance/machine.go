@@ -69,7 +69,7 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 		}
 	}
 	if served := len(m.Shares) - len(withoutVirtiofs(m.Shares)); served > 0 {
-		// A worktree also mounts its repository. With a spare port, it fits the RAM snapshot of a clone.
+		// The spare port lets a worktree, which also mounts its repository, use a clone's snapshot.
 		m.MemoryFD, m.DiskPorts = firstExtraFD, m.DiskPorts+max(2, served)
 	}
 	if vm.QEMUPort != 0 {

@@ -28,7 +28,7 @@ const File = "ccloudvm.yaml"
 // Project is a directory and its VMs.
 type Project struct {
 	Dir string // without symbolic links
-	// Incomplete is set by [Project.Up] if detection has left commands out, for a reason in the notes.
+	// Incomplete is set by [Project.Up] if detection has left commands out. A note says why.
 	Incomplete bool
 
 	id     string
