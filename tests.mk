@@ -104,10 +104,13 @@ $(RESTICS): test-restic-%:
 fuzz: ## Run each fuzz target for FUZZTIME (1m)
 	@internal/tree/fuzz
 
+# VULNDB=file:///… selects a copy of the database.
+GOVULNCHECK = $(GO) tool -modfile=.ci/tools.mod govulncheck -format json $(VULNDB:%=-db %)
+
 .PHONY: vulncheck
 vulncheck: ## Look for known vulnerabilities in the code that the programs call
-	@$(GO) tool -modfile=.ci/tools.mod govulncheck $(PROGRAMS)
-	@$(GO) tool -modfile=.ci/tools.mod govulncheck -C $(PROVIDER) .
+	@$(GOVULNCHECK) $(PROGRAMS) | $(GO) run ./internal/vulncheck
+	@$(GOVULNCHECK) -C $(PROVIDER) . | $(GO) run ./internal/vulncheck
 
 .PHONY: screenshot
 screenshot: chromium ## Renew the README's screenshot of the web UI
