@@ -1,5 +1,5 @@
-# Tests each push. For a tag, builds the packages only after bat has passed on real clusters.
-# docs/operate/release-gate.md says what the runner needs.
+# Tests each push. For a tag, builds the release only if bat passes on real clusters and no
+# vulnerability is known. docs/operate/release-gate.md says what the runner needs.
 stages: [test, gate, packages]
 
 default:
@@ -7,7 +7,7 @@ default:
 
 variables:
   BAT_FLAGS: --parallel 8 --time-scale 5
-  GIT_DEPTH: "0" # the version comes from git describe
+  GIT_DEPTH: "0" # for the tag, which gives the version
 
 .release:
   rules:
@@ -54,11 +54,13 @@ vulnerabilities:
 packages:
   extends: .release
   stage: packages
-  timeout: 30m
+  timeout: 60m
   needs:
     - job: gate
       artifacts: false
+    - job: vulnerabilities
+      artifacts: false
   script:
-    - make packages
+    - make release
   artifacts:
-    paths: [bin/*.deb, bin/*.rpm, bin/arm64/*.deb, bin/arm64/*.rpm]
+    paths: [bin/release/, bin/release-notes.md]

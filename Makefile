@@ -4,9 +4,7 @@ SHELL := bash
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
-# `git describe --dirty` would rewrite the index, which root would then own after `sudo make`.
-DIRTY := $(if $(shell git --no-optional-locks status --porcelain --untracked-files=no 2>/dev/null),-dirty)
-VERSION := $(shell git describe --tags --always 2>/dev/null || echo unversioned)$(DIRTY)
+VERSION := $(shell internal/version/print)
 PROGRAMS := ./cluster/cmd/ciao ./singlevm/cmd/singlevm ./bat/cmd/bat ./ccloudvm/cmd/ccloudvm
 GO := go
 # Inlining takes about a third of a package's compile time. Most of ciao's packages wait for I/O, so only these get it.
@@ -51,46 +49,21 @@ build: ## Build bin/ciao, bin/singlevm, bin/bat and bin/ccloudvm (static)
 	@$(RECLAIM); mkdir -p bin
 	@$(GO) build $(QUICK) -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
-# GOOS/GOARCH of the client binaries. The tag leaves the daemons out on Linux, as on other systems.
-CLIENTS = darwin/arm64 darwin/amd64 windows/amd64 windows/arm64 linux/arm64 linux/amd64
-BUILD_CLIENT = GOOS=$${target%/*} GOARCH=$${target\#*/} $(GO) build $(QUICK) -tags clientonly -ldflags '$(LDFLAGS)'
-
-.PHONY: clients
-clients: ## Build the ciao client for macOS, Windows and Linux in bin/clients/OS-ARCH/
-	@for target in $(CLIENTS); do $(BUILD_CLIENT) -o bin/clients/$${target/\//-}/ ./cluster/cmd/ciao; done
-
-# A version that begins with a digit and grows, for package managers.
-PACKAGE_VERSION = $(or $(patsubst v%,%,$(shell git describe --tags --exact-match 2>/dev/null)),0.0.$(shell git show -s --format=%ct)+$(shell git rev-parse --short HEAD))
-
 PROVIDER := cluster/opentofu
 BUILD_PROVIDER = $(GO) build -C $(PROVIDER) $(QUICK) -ldflags '$(LDFLAGS)' -o "$$PWD/bin/terraform-provider-ciao"
 PLUGINS ?= $(HOME)/.terraform.d/plugins
+# OpenTofu passes over prereleases, and refuses a new build of a version that it has locked.
+PROVIDER_VERSION = $(if $(findstring -,$(VERSION)),0.0.$(shell internal/version/print --time),$(firstword $(subst +, ,$(VERSION))))
 
 .PHONY: provider
 provider: ## Build the OpenTofu provider, and install it into your local plugin directory
 	@$(BUILD_PROVIDER)
-	@to="$(PLUGINS)/ciao.localhost/ciaocloud/ciao/$(firstword $(subst +, ,$(PACKAGE_VERSION)))/$$($(GO) env GOOS)_$$($(GO) env GOARCH)"; \
+	@to="$(PLUGINS)/ciao.localhost/ciaocloud/ciao/$(PROVIDER_VERSION)/$$($(GO) env GOOS)_$$($(GO) env GOARCH)"; \
 	mkdir -p "$$to" && install bin/terraform-provider-ciao "$$to/" && echo "installed in $$to; now run: tofu init -upgrade"
 
-# What each architecture's packages recommend for VMs, as in internal/arch.
-vms.amd64 = DEB_QEMU=qemu-system-x86 DEB_UEFI=ovmf RPM_QEMU=qemu-system-x86-core RPM_UEFI=edk2-ovmf
-vms.arm64 = DEB_QEMU=qemu-system-arm DEB_UEFI=qemu-efi-aarch64 RPM_QEMU=qemu-system-aarch64-core RPM_UEFI=edk2-aarch64
-
-.PHONY: packages packages-amd64 packages-arm64 completions
-packages: packages-amd64 packages-arm64 ## Make ciao's .deb and .rpm in bin/, and the other architecture's in bin/ARCH/; packages-ARCH makes one
-
-packages-%: BIN = bin$(addprefix /,$(filter-out $(shell $(GO) env GOARCH),$*))
-packages-amd64 packages-arm64: packages-%: completions
-	@GOARCH=$* $(GO) build $(QUICK) -ldflags '$(LDFLAGS)' -o $(BIN)/ $(PROGRAMS)
-	@for format in deb rpm; do ARCH=$* BIN=$(BIN) VERSION=$(PACKAGE_VERSION) $(vms.$*) \
-	  $(GO) tool -modfile=cluster/install/packaging/tools.mod nfpm package --config cluster/install/packaging/nfpm.yaml --packager $$format --target $(BIN)/; done
-
-completions: build
-	@mkdir -p bin/completions/{bash,zsh,fish}
-	@for name in ciao singlevm ccloudvm; do for file in bash/$$name zsh/_$$name fish/$$name.fish; do \
-	  bin/$$name completion $${file%/*} >bin/completions/$$file; done; done
-
+include release.mk
 include tests.mk
+include docs.mk
 
 .PHONY: singlevm
 singlevm: deps build ## Bring a real cluster up on this machine and prove that it works

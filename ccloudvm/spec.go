@@ -12,48 +12,45 @@ import (
 // Spec is the first document of a workload file: which image to boot and which machine to boot it
 // on. A zero field means "not said here": the parent's value, or the default, holds.
 type Spec struct {
-	// BaseImage names an image of the catalogue (debian-12). It can be built on this machine when
-	// the download site is out of reach.
+	// `debian-12` or `debian-13`, which can be built on the host if the download site is
+	// unreachable; debian-12 by default
 	BaseImage string `json:"base_image,omitempty"`
-	// BaseImageURL is where the disk image is downloaded from (http, https or file); it wins over
-	// BaseImage.
+	// the `http`, `https` or `file` URL of a disk image, which overrides `base_image`
 	BaseImageURL string `json:"base_image_url,omitempty"`
-	// BaseImageDigest is the expected digest of the download, "sha256:HEX" or "sha512:HEX", or the
-	// http or https URL of a list that has it, such as the site's SHA256SUMS.
+	// `sha256:HEX` or `sha512:HEX` of the published file, or the URL of a checksum list such as
+	// SHA256SUMS
 	BaseImageDigest string `json:"base_image_digest,omitempty"`
-	// BaseImageName is what people call the image ("Debian 12").
+	// the image's display name; `base_image` by default
 	BaseImageName string `json:"base_image_name,omitempty"`
-	// Workload is the display name.
+	// the workload's display name
 	Workload string `json:"workload,omitempty"`
-	// Inherits refers to the parent workload: a name, a path or a URL.
+	// the parent workload, as a name, a path or a URL; by default `debian-12` in `ccloudvm.yaml`,
+	// otherwise none
 	Inherits string `json:"inherits,omitempty"`
-	// NeedsNestedVM asks for virtualisation inside the guest. Once an ancestor asks, all children
-	// have it.
+	// the guest cannot do without nested KVM; a child workload cannot turn this off
 	NeedsNestedVM bool `json:"needs_nested_vm,omitempty"`
-	// BIOS is a firmware file to boot with instead of QEMU's own: a path or a file, http or https
-	// URI.
+	// path or URL of a firmware file; QEMU's own by default
 	BIOS string `json:"bios,omitempty"`
-	// Packages are distribution packages the workload needs. They are baked into an image that is
-	// built here, and installed by cloud-init into one that is downloaded.
+	// distribution packages to install
+	//
+	// They are baked into an image that is built here, and installed by cloud-init into one that is
+	// downloaded.
 	Packages []string `json:"packages,omitempty"`
-	// Tools are installed with mise at the end of the set-up. An empty map installs only mise.
+	// languages and tools that mise installs at the end of the set-up, with their versions, such as
+	// `{node: "24", go: "1.26"}`; an empty map installs only mise
 	Tools Tools `json:"tools,omitzero"`
-	// Images are images for programs in the guest that run machines themselves. They are made on
-	// the host and shown to the guest, read-only, as the mount [ImageTag] says.
+	// `[tiny]` gives the guest an image for nested VMs, in the read-only mount `image-tiny`
 	Images []string `json:"images,omitempty"`
-	// Programs are names of programs that lie beside ccloudvm. The guest has copies of them in the
-	// read-only mount [ProgramsTag].
+	// names of programs in ccloudvm's directory, which are copied to the read-only mount `programs`
 	Programs []string `json:"programs,omitempty"`
-	// PerInstance are commands that each instance runs once for itself, as root, when all else is
-	// set up. All else may come from an instance that was there before.
+	// commands that run as root after the set-up, once in every VM and clone; they are never cached
 	PerInstance []Command `json:"per_instance,omitempty" like:"{task: The server runs, run: systemctl enable --now server}"`
-	// PerBoot are commands that run as root at the end of a creation, and of each start that boots
-	// the instance. They can wait until its services are ready.
+	// commands that run as root at the end of `create`, and of each `start` that boots the VM; they
+	// have the same keys as `per_instance`
 	PerBoot []Command `json:"per_boot,omitempty" like:"{task: The server answers, run: wait-for-server}"`
-	// CacheIgnore lists mounts, by tag or by path in the guest, whose contents do not decide
-	// whether a cached set-up can be reused.
+	// tags or guest paths of mounts whose contents do not invalidate a cached set-up
 	CacheIgnore []string `json:"cache_ignore,omitempty"`
-	// VM is the machine.
+	// the VM's size, ports, mounts and networks
 	VM VM `json:"vm"`
 }
 
@@ -70,10 +67,10 @@ func (t Tools) List() (words []string) {
 
 // Command is a part of a set-up.
 type Command struct {
-	// Task is what people call it; empty: the first line of Run.
+	// the name to show while it runs; the first line of `run` by default
 	Task string `json:"task,omitempty"`
-	// Run is for a shell, which has the instance's name and address as CCLOUDVM_NAME and
-	// CCLOUDVM_ADDRESS.
+	// a shell command, which gets the VM's name and address as `$CCLOUDVM_NAME` and
+	// `$CCLOUDVM_ADDRESS`; required
 	Run string `json:"run"`
 }
 
@@ -84,25 +81,36 @@ func IsDigestList(digest string) bool {
 
 // VM is the machine a workload runs on.
 type VM struct {
-	// Arch is amd64 or arm64. Files default to the host's; see [VM.Architecture] for loaded specs.
+	// `amd64` or `arm64`, if the workload needs that architecture; `--arch` or the host's by
+	// default
+	//
+	// For loaded specs, see [VM.Architecture].
 	Arch string `json:"arch,omitempty"`
 
-	MemMiB  int     `json:"mem_mib,omitempty"`
-	CPUs    int     `json:"cpus,omitempty"`
-	DiskGiB int     `json:"disk_gib,omitempty"`
-	Ports   []Port  `json:"ports,omitempty" like:"{host: 8080, guest: 80}"`
-	Mounts  []Mount `json:"mounts,omitempty" like:"{tag: src, path: /home/me/src}"`
-	Drives  []Drive `json:"drives,omitempty" like:"{path: /dev/sdb, format: raw}"`
-	// names of networks that it shares with other instances of the user
+	// memory in MiB, at least 128; 1024 by default
+	MemMiB int `json:"mem_mib,omitempty"`
+	// number of CPUs, up to 255; 1 by default
+	CPUs int `json:"cpus,omitempty"`
+	// size of the disk in GiB; the workload `debian-12` sets 16; 60 by default
+	DiskGiB int `json:"disk_gib,omitempty"`
+	// ports that are forwarded from the host to the guest
+	Ports []Port `json:"ports,omitempty" like:"{host: 8080, guest: 80}"`
+	// folders of the host that are shared with the guest
+	Mounts []Mount `json:"mounts,omitempty" like:"{tag: src, path: /home/me/src}"`
+	// files or block devices of the host that become further disks
+	Drives []Drive `json:"drives,omitempty" like:"{path: /dev/sdb, format: raw}"`
+	// names of up to 8 networks that it shares with your other VMs
 	Networks []string `json:"networks,omitempty"`
-	// TCP port on the host's loopback with the guest's second serial line; 0: none
+	// a TCP port on the host's localhost for the guest's second serial line
 	QEMUPort int `json:"qemuport,omitempty"`
-	// address on the host that ports are bound to; empty: an own 127.x.y.z
+	// the host's IPv4 address that forwarded ports listen on; the VM's own 127.x.y.z by default
 	HostIP string `json:"host_ip,omitempty"`
-	// AutoPorts forwards each port that the guest listens on. Workloads default to true; it is nil
-	// in instances that are older than the feature.
+	// forwards each port that the guest listens on; true by default
+	//
+	// It is nil in instances that are older than the feature.
 	AutoPorts *bool `json:"auto_ports,omitempty"`
-	// Egress limits what the guest can connect to.
+	// the hosts that the guest may connect to, or `none` or `any`; it replaces an inherited list;
+	// any by default
 	Egress Egress `json:"egress,omitempty" single:"true" null:"refused" want:"none, any or a list of hosts"`
 }
 
@@ -137,11 +145,17 @@ func (vm VM) ForwardsAutomatically() bool { return vm.AutoPorts != nil && *vm.Au
 
 // Port forwards a port of the host to a port of the guest.
 type Port struct {
-	Host     int    `json:"host"`
-	Guest    int    `json:"guest"`
-	HostIP   string `json:"host_ip,omitempty"`  // address of the host; empty: the instance's
-	Protocol string `json:"protocol,omitempty"` // UDP, or empty for TCP
-	// NextFree gives a new instance or a clone the first free host port from Host upwards.
+	// the port on the host; required
+	Host int `json:"host"`
+	// the port in the guest; required
+	Guest int `json:"guest"`
+	// the host's address that it listens on; `vm.host_ip` by default
+	HostIP string `json:"host_ip,omitempty"`
+	// `tcp` or `udp`; tcp by default
+	//
+	// After loading, it is empty for TCP.
+	Protocol string `json:"protocol,omitempty"`
+	// with `host_ip`, each new VM or clone gets the first free port from `host` upwards
 	NextFree bool `json:"next_free,omitempty"`
 }
 
@@ -156,19 +170,20 @@ func (p Port) IsSSH() bool { return p.Guest == SSHPort && p.Protocol == "" }
 
 // Mount shares a directory of the host with the guest.
 type Mount struct {
-	// Tag names the share inside the guest.
+	// the mount's name in the guest and in templates; derived from the paths by default
 	Tag string `json:"tag"`
-	// SecurityModel is how the owner and mode of files are kept by 9p: none, mapped-xattr,
-	// mapped-file or passthrough (needs root). Empty: none, the one that works for an ordinary user
-	// and keeps files readable on the host.
+	// how 9p stores owners and modes: `none`, which keeps files readable on the host,
+	// `mapped-xattr`, `mapped-file`, or `passthrough`, which needs root; `none` by default
 	SecurityModel string `json:"security_model,omitempty"`
-	// Path is the directory, absolute.
+	// the host's directory, absolute or relative to the file; required
+	//
+	// After loading, it is absolute.
 	Path string `json:"path"`
-	// GuestPath is where the guest has it. Empty: at Path.
+	// where the guest mounts it; the host's path by default
 	GuestPath string `json:"guest_path,omitempty"`
-	// ReadOnly keeps the guest from changing it.
+	// the guest cannot change it
 	ReadOnly bool `json:"read_only,omitempty"`
-	// Virtiofs asks for [BackendVirtiofs]. A host that cannot run virtiofsd uses 9p instead.
+	// uses virtiofs, which is faster than 9p; a host that cannot run virtiofsd still uses 9p
 	Virtiofs bool `json:"virtiofs,omitempty"`
 }
 
@@ -189,9 +204,12 @@ func ImageTag(name string) string { return "image-" + name }
 
 // Drive attaches a file or block device of the host to the guest as a further disk.
 type Drive struct {
-	Path    string `json:"path"`
-	Format  string `json:"format"`            // raw, qcow2, …
-	Options string `json:"options,omitempty"` // further options of QEMU's -drive, comma-separated
+	// a disk image or block device, absolute or relative to the file; required
+	Path string `json:"path"`
+	// its format, such as `raw` or `qcow2`; required
+	Format string `json:"format"`
+	// further options of QEMU's `-drive`, separated by commas
+	Options string `json:"options,omitempty"`
 }
 
 // SSHPort is the guest's port that every instance forwards, and DefaultSSHHostPort where it is

@@ -54,12 +54,18 @@ type Repository struct {
 
 // Retention says which backups of each subject are kept. The zero value keeps all.
 type Retention struct {
-	Last    int `json:"last,omitempty"`
-	Hourly  int `json:"hourly,omitempty"`
-	Daily   int `json:"daily,omitempty"`
-	Weekly  int `json:"weekly,omitempty"`
+	// keeps this many of the newest backups
+	Last int `json:"last,omitempty"`
+	// keeps the newest backup of each of the last N hours that have one
+	Hourly int `json:"hourly,omitempty"`
+	// the same for days
+	Daily int `json:"daily,omitempty"`
+	// the same for weeks
+	Weekly int `json:"weekly,omitempty"`
+	// the same for months
 	Monthly int `json:"monthly,omitempty"`
-	Yearly  int `json:"yearly,omitempty"`
+	// the same for years
+	Yearly int `json:"yearly,omitempty"`
 }
 
 // RunResult is the outcome of a BackupRun; empty while it is unfinished.

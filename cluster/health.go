@@ -19,10 +19,10 @@ type Health struct {
 	Headers     map[string]string `json:"headers,omitempty" doc:"with path: headers of the request, such as Host; at most 16, and 1 KiB in all"`
 	Command     []string          `json:"command,omitempty" maxItems:"256" doc:"container, process: a command that must exit with code 0"`
 	FromImage   bool              `json:"from_image,omitempty" doc:"container: run the HEALTHCHECK of its image, with the image's timing unless other keys say otherwise; it passes if the image has none"`
-	Interval    Duration          `json:"interval,omitempty" doc:"time between checks; 5s by default, and at most 1s until the first success"`
-	Timeout     Duration          `json:"timeout,omitempty" doc:"time that one check may take; 3s by default"`
-	Retries     int               `json:"retries,omitempty" doc:"failures in a row after which the instance is not ready; 3 by default"`
-	StartPeriod Duration          `json:"start_period,omitempty" doc:"time after a start in which failures before the first success do not count"`
+	Interval    Duration          `json:"interval,omitempty" doc:"time between checks, 1s to 24h; it is at most 1s until the first success; 5s by default"`
+	Timeout     Duration          `json:"timeout,omitempty" doc:"time that one check may take, up to 10m; 3s by default"`
+	Retries     int               `json:"retries,omitempty" doc:"failures in a row after which the instance is not ready, 1 to 1000; 3 by default"`
+	StartPeriod Duration          `json:"start_period,omitempty" doc:"time after a start in which failures before the first success do not count, up to 24h; 0s by default"`
 	NoRestart   bool              `json:"no_restart,omitempty" doc:"its service does not restart an instance that keeps failing"`
 }
 

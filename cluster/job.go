@@ -26,15 +26,15 @@ type Job struct {
 
 // JobSpec is what a user says about a job beside its workload.
 type JobSpec struct {
-	Project  string            `json:"project,omitempty" doc:"name of the manifest that it belongs to; it runs in the subnet of that project's services"`
-	Labels   map[string]string `json:"labels,omitempty" maxProperties:"64" doc:"its instances have them, too"`
+	Project  string            `json:"project,omitempty" doc:"the project that it belongs to; it runs in the subnet of that project's services; by default the name of its manifest, if it has one"`
+	Labels   map[string]string `json:"labels,omitempty" maxProperties:"64" doc:"labels of the job and of its instances"`
 	Schedule string            `json:"schedule,omitempty" doc:"five fields as in crontab(5), or a word such as @daily; without one it runs on request"`
 	TimeZone string            `json:"time_zone,omitempty" doc:"IANA time zone of the schedule, such as Europe/Dublin; UTC by default"`
-	Count    int               `json:"count,omitempty" doc:"number of instances in a run; 1 by default"`
+	Count    int               `json:"count,omitempty" doc:"number of instances in a run, at most 1000; 1 by default"`
 	Parallel int               `json:"parallel,omitempty" doc:"how many of them run at a time; 1 by default"`
-	Retries  int               `json:"retries,omitempty" doc:"how often an instance that fails is restarted"`
+	Retries  int               `json:"retries,omitempty" doc:"how often an instance that fails is restarted, at most 100; 0 by default"`
 	Timeout  Duration          `json:"timeout,omitempty" doc:"time after which a run is stopped and fails; none by default"`
-	Keep     int               `json:"keep,omitempty" doc:"number of finished runs that are kept with their logs; 3 by default"`
+	Keep     int               `json:"keep,omitempty" doc:"number of finished runs that are kept with their logs, at most 100; 3 by default"`
 }
 
 // Run is one execution of a job.

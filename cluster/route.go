@@ -22,7 +22,7 @@ type Route struct {
 	Host        string        `json:"host" doc:"DNS name that clients use"`
 	Path        string        `json:"path,omitempty" null:"refused" want:"a prefix such as /api" doc:"prefix of whole path segments; / by default"`
 	Port        int           `json:"port,omitempty" doc:"port of the instances; by default that of the health check, or the workload's only TCP port"`
-	Protocol    RouteProtocol `json:"protocol,omitempty" doc:"what the instances speak: http (the default), or h2c for gRPC"`
+	Protocol    RouteProtocol `json:"protocol,omitempty" doc:"what the instances speak: http, or h2c for gRPC; http by default"`
 	Allow       []string      `json:"allow,omitzero" required:"false" null:"refused" want:"a list of clients such as [10.8.0.0/16]" maxItems:"64" doc:"addresses or prefixes of the clients that may use it; all by default"`
 	Redirect    string        `json:"redirect,omitempty" doc:"another host, to which clients are redirected"`
 	Certificate string        `json:"certificate,omitempty" doc:"a secret with a PEM chain and key, or none for plain HTTP; by default the cluster orders one"`

@@ -87,7 +87,7 @@ type ServiceSpec struct {
 // Dependency is a service that another one waits for.
 type Dependency struct {
 	Service   string    `json:"service" doc:"name of a service of the same tenant"`
-	Condition Condition `json:"condition,omitempty" doc:"started, ready (the default) or completed"`
+	Condition Condition `json:"condition,omitempty" doc:"what to wait for: started, ready or completed; ready by default"`
 	Optional  bool      `json:"optional,omitempty" doc:"do not wait if that service is missing or has failed"`
 }
 
@@ -224,7 +224,7 @@ type UpdatePolicy struct {
 	// a pointer, because 0s is a choice
 	Stable    *Duration     `json:"stable,omitempty" doc:"how long an updated instance must stay ready before the next one is updated; 10s by default"`
 	Deadline  Duration      `json:"deadline,omitempty" doc:"time in which an updated instance must become ready; 5m by default"`
-	OnFailure FailurePolicy `json:"on_failure,omitempty" doc:"rollback or pause; the default is rollback, and pause for a workload with writable volumes or host mounts"`
+	OnFailure FailurePolicy `json:"on_failure,omitempty" doc:"what a failed update does: rollback or pause; by default pause with writable volumes or host mounts, otherwise rollback"`
 }
 
 // FailurePolicy says what follows an update that failed.

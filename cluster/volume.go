@@ -204,20 +204,27 @@ func (s VolumeState) Next() []VolumeState { return slices.Clone(volumeTransition
 // VolumeSpec is a volume of each instance of a workload: an existing one, or a new one for each
 // instance.
 type VolumeSpec struct {
-	Volume   string `json:"volume,omitempty"` // name or id of an existing one
-	SizeMiB  int64  `json:"size_mib,omitempty"`
-	Image    string `json:"image,omitempty"`  // uploaded image that it begins as a copy of
-	Target   string `json:"target,omitempty"` // containers and processes: absolute path
-	ReadOnly bool   `json:"read_only,omitempty"`
-	// a new one is deleted with its instance
+	// name or id of an existing volume; without it, each instance gets a new one
+	Volume string `json:"volume,omitempty"`
+	// size of a new volume, in MiB
+	SizeMiB int64 `json:"size_mib,omitempty"`
+	// an uploaded image that a new volume begins as a copy of
+	Image string `json:"image,omitempty"`
+	// container, process: the absolute path at which it is mounted
+	Target string `json:"target,omitempty"`
+	// the instance cannot write to it
+	ReadOnly bool `json:"read_only,omitempty"`
+	// a new volume is deleted with its instance
 	Ephemeral bool `json:"ephemeral,omitempty"`
-	// of a new one; empty leaves the choice to the cluster
+	// where a new volume is stored: `local` or `ceph`; the cluster's choice by default
 	Storage Storage `json:"storage,omitempty"`
-	// name or id of the volume that a new one is copied from, in the instance's tenant
+	// name or id of one of the tenant's volumes that a new volume is copied from
 	CopyOf string `json:"copy_of,omitempty"`
-	// other instances may have the existing volume at the same time, if they all say so
+	// container, process: other instances may mount the existing volume at the same time, if they
+	// all set this
 	Shared bool `json:"shared,omitempty"`
-	// the file or directory in the volume that appears at Target, instead of its root
+	// container, process: the file or directory in the volume that appears at `target`; its root by
+	// default
 	Subpath string `json:"subpath,omitempty"`
 }
 

@@ -100,40 +100,65 @@ type Workload struct {
 
 // WorkloadSpec is what a workload file says of its instances.
 type WorkloadSpec struct {
-	Kind        Kind   `json:"kind"`
+	// `container`, `process` or `vm`; required
+	Kind Kind `json:"kind"`
+	// free text
 	Description string `json:"description,omitempty"`
-	// name of an uploaded image; containers: or a registry's reference; processes: optional
-	Image string     `json:"image,omitempty"`
-	Pull  PullPolicy `json:"pull,omitempty"`
-	// vm: user data, as cloud-init reads it
+	// an uploaded image; for a container, also a registry reference such as `debian:12`; required,
+	// except for a process or a VM that boots from a volume
+	Image string `json:"image,omitempty"`
+	// container: `missing` pulls the image if the node lacks it, and `never` does not; missing by
+	// default
+	Pull PullPolicy `json:"pull,omitempty"`
+	// vm: user data for cloud-init, which begins with `#cloud-config` or `#!`
 	CloudInit string `json:"cloud_init,omitempty"`
-	// vm: lines of authorized_keys (sshd(8)) for the login of the image's user
-	SSHKeys  []string `json:"ssh_keys,omitempty"`
-	Firmware Firmware `json:"firmware,omitempty"` // vm
-	// container: replaces the image's entrypoint and drops its command; one empty text means no
-	// entrypoint
+	// vm: SSH public keys for the image's default user
+	SSHKeys []string `json:"ssh_keys,omitempty"`
+	// vm: `bios`, or `uefi` with at least 256 MiB of memory; bios by default
+	Firmware Firmware `json:"firmware,omitempty"`
+	// container: the program. Setting it clears the image's command. With `[]`, `command` or the
+	// image's command names the program; the image's entrypoint by default
+	//
+	// In a spec, one empty string stands for a file's empty list.
 	Entrypoint []string `json:"entrypoint,omitempty"`
-	// container: replaces the image's command; process: the program
-	Command     []string          `json:"command,omitempty"`
+	// container: the arguments of the entrypoint, or the program if there is none. A process needs
+	// it as its program; the image's command by default
+	Command []string `json:"command,omitempty"`
+	// environment variables
 	Environment map[string]string `json:"environment,omitempty"`
-	// container, process: a name or UID[:GID]; the default is the image's user, or nobody
+	// container, process: a name in its `/etc/passwd`, UID or UID:GID; for a container also
+	// NAME:GROUP; by default the image's for a container, and `nobody` for a process (65534 with an
+	// image)
 	User string `json:"user,omitempty"`
-	// working directory; the default is the image's for a container, and / for a process
-	Directory    string       `json:"directory,omitempty"`
+	// container, process: the absolute working directory. A container's is created if it is
+	// missing, and a process's must exist; by default the image's for a container, and `/` for a
+	// process
+	Directory string `json:"directory,omitempty"`
+	// CPU, memory and disk, and the nodes that may run it
 	Requirements Requirements `json:"requirements"`
 	// that can be reached from outside the tenant's network
-	Ports      []PortSpec    `json:"ports,omitempty"`
-	Volumes    []VolumeSpec  `json:"volumes,omitempty"`
-	Privileged bool          `json:"privileged,omitempty"` // needs the tenant's permission
-	Restart    RestartPolicy `json:"restart,omitempty"`
-	// empty, in recipes of older programs, means StayExited
+	Ports   []PortSpec   `json:"ports,omitempty"`
+	Volumes []VolumeSpec `json:"volumes,omitempty"`
+	// gives a container full access to its node, and lets a process run as root. The tenant needs
+	// permission (`ciao update tenant NAME --create-privileged-containers`)
+	Privileged bool `json:"privileged,omitempty"`
+	// `on-node` restarts it on the same node only; `any-node` also restarts it elsewhere when its
+	// node fails, and needs Ceph; on-node by default
+	Restart RestartPolicy `json:"restart,omitempty"`
+	// what happens when it exits on its own: `stay` leaves it `exited`, `restart` restarts it, and
+	// `restart-on-failure` does so unless the exit code was 0. If a service of the same manifest
+	// runs it, the default is `restart`; stay by default
+	//
+	// It is empty in recipes of older programs, which means StayExited.
 	OnExit ExitPolicy `json:"on_exit,omitempty"`
-	Drain  DrainOrder `json:"drain,omitempty"`
+	// how it is replaced in an update or an evacuation: `stop-first`, or `start-first`, which
+	// excludes `requirements.together`; stop-first by default
+	Drain DrainOrder `json:"drain,omitempty"`
 	// between the request to stop and the kill
 	StopGrace Duration `json:"stop_grace,omitempty"`
 
-	// NewPrivileges allows programs of a container, such as sudo, to become another user than its
-	// image's. That needs no permission, because any image may run as root anyway.
+	// container: lets programs such as `sudo` and `su` switch users. That needs no permission,
+	// because any image may run as root anyway
 	NewPrivileges bool `json:"new_privileges,omitempty"`
 
 	// OneOff is set only in the recipe of a job. No stored workload has it.
@@ -144,32 +169,44 @@ type WorkloadSpec struct {
 
 // Requirements are what an instance needs of a node, and which nodes can run it.
 type Requirements struct {
-	VCPUs     CPU   `json:"vcpus"`
+	// reserved CPUs, 0.01 to 4096, with up to three decimal places; a container gets at most its
+	// node's real CPUs; 1 by default
+	VCPUs CPU `json:"vcpus"`
+	// reserved memory in MiB, 6 to 16777216; a VM needs 64. The enforced limit is at least 24,
+	// which the runtime needs to start; quotas count the given value; 128 by default
 	MemoryMiB int64 `json:"memory_mib"`
-	// disk space reserved on its node; vm: size of its disk, if larger than the image's
+	// disk space in MiB that counts for placement and quotas, up to 1073741824. A container or
+	// process may exceed it while its node has room. A VM's disk has this size, or its image's if
+	// that is larger; 0 by default
 	DiskMiB int64 `json:"disk_mib,omitempty"`
-	// most processes and threads at one time
-	Pids int64  `json:"pids,omitempty"`
-	Node string `json:"node,omitempty"` // id of the only node that can run it
-	// host name of the only node that can run it
+	// maximum number of processes and threads, 1 to 1048576; 512 by default
+	Pids int64 `json:"pids,omitempty"`
+	// run only on the node with this id
+	Node string `json:"node,omitempty"`
+	// run only on the node with this host name, of up to 253 bytes
 	Hostname string `json:"hostname,omitempty"`
-	// only nodes of this architecture can run it; empty leaves that to its image
+	// run only on `amd64` or `arm64` nodes; an edit replaces only a service's instances on other
+	// nodes; its image's by default
 	Architecture Architecture `json:"architecture,omitempty"`
-	// only nodes with all of these labels can run it
+	// run only on nodes with all these labels, such as `{zone: a}`; keys have up to 63 bytes, and
+	// values 255
 	Labels map[string]string `json:"labels,omitempty"`
-	// name of a group: all of the tenant's instances in the group run on one node
+	// the name of a group whose instances run on one node; not with `spread`
 	Together string `json:"together,omitempty"`
-	// name of a group: no two of the tenant's instances in the group run on one node
+	// the name of a group whose instances run on different nodes
 	Spread string `json:"spread,omitempty"`
-	// how its node is chosen; empty means the cluster's policy
+	// the policy that chooses among suitable nodes: `first-fit`, `round-robin`, `spread`, `pack` or
+	// `e-pvm`; the cluster's policy by default
 	Placement PlacementPolicy `json:"placement,omitempty"`
-	// container, process: what it may use beyond VCPUs and MemoryMiB while its node has it to spare
+	// container, process: the most that it may use while its node has it to spare
 	Limits Limits `json:"limits,omitzero"`
 }
 
 // Limits are the most that an instance may use. A zero amount is the one that it reserves.
 type Limits struct {
-	VCPUs     CPU   `json:"vcpus,omitempty"`
+	// CPU limit; `requirements.vcpus` by default
+	VCPUs CPU `json:"vcpus,omitempty"`
+	// memory limit in MiB; `requirements.memory_mib` by default
 	MemoryMiB int64 `json:"memory_mib,omitempty"`
 }
 

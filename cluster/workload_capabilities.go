@@ -8,8 +8,8 @@ import (
 
 // Capabilities changes the Linux capabilities of a container, by their names in capabilities(7).
 type Capabilities struct {
-	Add  []string `json:"add,omitempty" maxItems:"64" doc:"such as NET_BIND_SERVICE; those beyond the engine's default set need the tenant's permission for privileged containers"`
-	Drop []string `json:"drop,omitempty" maxItems:"64" doc:"ALL drops all but those in add"`
+	Add  []string `json:"add,omitempty" maxItems:"64" doc:"capabilities to add, such as NET_BIND_SERVICE; those beyond the engine's default set need the tenant's permission for privileged containers"`
+	Drop []string `json:"drop,omitempty" maxItems:"64" doc:"capabilities to drop; ALL drops all but those in add"`
 }
 
 const maxCapabilities = 64

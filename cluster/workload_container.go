@@ -174,15 +174,15 @@ func validImage(reference string) bool {
 // Tmpfs is a directory of a container that is kept in memory, and is empty at each start.
 type Tmpfs struct {
 	Target  string `json:"target" doc:"absolute path in the container"`
-	SizeMiB int64  `json:"size_mib,omitempty" doc:"half of the memory limit by default"`
+	SizeMiB int64  `json:"size_mib,omitempty" doc:"its size in MiB; half of the memory limit by default"`
 	Mode    string `json:"mode,omitempty" doc:"permissions in octal; 1777 by default"`
-	UID     int    `json:"uid,omitempty" doc:"its owner"`
-	GID     int    `json:"gid,omitempty" doc:"its group"`
+	UID     int    `json:"uid,omitempty" doc:"its owner; 0 by default"`
+	GID     int    `json:"gid,omitempty" doc:"its group; 0 by default"`
 	Exec    bool   `json:"exec,omitempty" doc:"allow programs in it to run"`
 }
 
 // HostEntry is a line of a container's /etc/hosts.
 type HostEntry struct {
-	Name    string `json:"name"`
-	Address string `json:"address" doc:"IPv4 or IPv6"`
+	Name    string `json:"name" doc:"the host name"`
+	Address string `json:"address" doc:"its IPv4 or IPv6 address"`
 }

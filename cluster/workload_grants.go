@@ -12,12 +12,12 @@ type HostMount struct {
 	Grant    string `json:"grant" doc:"name of one of the tenant's grants of a directory"`
 	Subpath  string `json:"subpath,omitempty" doc:"the file or directory inside the grant; all of it by default"`
 	Target   string `json:"target" doc:"absolute path in the container"`
-	ReadOnly bool   `json:"read_only,omitempty" doc:"required unless the grant is writable"`
+	ReadOnly bool   `json:"read_only,omitempty" doc:"mount it read-only; it must be true unless the grant is writable"`
 }
 
 // Device gives a container a granted device of the node.
 type Device struct {
-	Grant    string `json:"grant" doc:"name of one of the tenant's grants of a device"`
+	Grant    string `json:"grant" doc:"name of one of the tenant's grants of a device; a CDI device takes no other key"`
 	Subpath  string `json:"subpath,omitempty" doc:"the device inside a granted directory of devices; all of them by default"`
 	Target   string `json:"target,omitempty" doc:"its path in the container, below /dev; the same as on the node by default"`
 	ReadOnly bool   `json:"read_only,omitempty" doc:"the container cannot open it for writing"`

@@ -11,8 +11,8 @@ import (
 
 // Ulimit is a resource limit of a container's processes; see setrlimit(2).
 type Ulimit struct {
-	Soft int64 `json:"soft" scalar:"true" doc:"-1 is unlimited"`
-	Hard int64 `json:"hard" scalar:"true" doc:"-1 is unlimited"`
+	Soft int64 `json:"soft" scalar:"true" doc:"the soft limit; -1 is as much as the node allows"`
+	Hard int64 `json:"hard" scalar:"true" doc:"the hard limit; -1 is as much as the node allows"`
 }
 
 // NoUlimit is the value of a [Ulimit] that limits nothing.

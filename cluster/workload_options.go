@@ -6,43 +6,43 @@ import "cmp"
 // WorkloadSpec, api.Workload and api.CreateWorkload embed them, so a new key is declared only here.
 // The zero value of each key must mean what workloads without it did before.
 type Options struct {
-	Init       bool   `json:"init,omitempty" doc:"container: run an init as PID 1, which forwards signals and reaps orphans; a process always has one"`
-	StopSignal Signal `json:"stop_signal,omitempty" doc:"container, process: the signal that asks it to stop, such as SIGINT; the default is the image's, or SIGTERM"`
+	Init       bool   `json:"init,omitempty" doc:"container: run an init as PID 1, which forwards signals and reaps orphans; no volume may cover its path, /sbin/docker-init; a process always has one"`
+	StopSignal Signal `json:"stop_signal,omitempty" doc:"container, process: name or number of the signal that asks it to stop; PostgreSQL needs SIGINT to stop while clients are connected; by default the image's, or SIGTERM"`
 	IPv4Only   bool   `json:"ipv4_only,omitempty" doc:"its instances get no IPv6 address and no AAAA record"`
 
-	Health       *Health       `json:"health,omitempty" doc:"the check that an instance must pass to be ready"`
+	Health       *Health       `json:"health,omitempty" doc:"the health check that an instance must pass to be ready"`
 	Secrets      []string      `json:"secrets,omitempty" maxItems:"32" doc:"names of the tenant's secrets that its instances find in /run/secrets"`
 	Files        []File        `json:"files,omitempty" maxItems:"32" doc:"files that are put into its instances, at most 64 KiB in all"`
 	Capabilities *Capabilities `json:"capabilities,omitempty" doc:"container: Linux capabilities to add and to drop"`
-	ShmMiB       int64         `json:"shm_mib,omitempty" doc:"container, process: size of /dev/shm; half its memory by default, and at least 64"`
+	ShmMiB       int64         `json:"shm_mib,omitempty" doc:"container, process: size of /dev/shm in MiB; by default half its memory, and at least 64"`
 
-	SecretTargets map[string]string `json:"secret_targets,omitempty" maxProperties:"32" doc:"container, process: absolute paths, each with the name of one of secrets; such a secret appears only at its paths"`
+	SecretTargets map[string]string `json:"secret_targets,omitempty" maxProperties:"32" doc:"container, process: other paths for secrets, as a map from an absolute path to one of the names in secrets; such a secret appears only at its paths"`
 
-	Hostname string            `json:"hostname,omitempty" doc:"container: its host name; the instance's name by default"`
-	ReadOnly bool              `json:"read_only,omitempty" doc:"container: mount its root file system read-only"`
-	Tmpfs    []Tmpfs           `json:"tmpfs,omitempty" maxItems:"64" doc:"container: directories in memory"`
-	Ulimits  map[string]Ulimit `json:"ulimits,omitempty" maxProperties:"16" doc:"container: resource limits by name, such as nofile"`
+	Hostname string            `json:"hostname,omitempty" doc:"container: its host name, of letters, digits, hyphens, underscores and dots, which only the container itself resolves; the instance's name by default"`
+	ReadOnly bool              `json:"read_only,omitempty" doc:"container: mount its root file system read-only; volumes, tmpfs and VOLUME directories stay writable"`
+	Tmpfs    []Tmpfs           `json:"tmpfs,omitempty" maxItems:"64" doc:"container: directories in memory, which are empty at each start"`
+	Ulimits  map[string]Ulimit `json:"ulimits,omitempty" maxProperties:"16" doc:"container: resource limits by name, such as nofile; the engine's limits by default"`
 	Sysctls  map[string]string `json:"sysctls,omitempty" maxProperties:"32" doc:"container: kernel parameters of its own namespaces"`
-	Groups   []string          `json:"groups,omitempty" maxItems:"32" doc:"container: names or GIDs of supplementary groups"`
+	Groups   []string          `json:"groups,omitempty" maxItems:"32" doc:"container: supplementary groups, as GIDs or as names in the image's /etc/group"`
 	Hosts    []HostEntry       `json:"hosts,omitempty" maxItems:"64" doc:"container: additional lines of /etc/hosts"`
 
 	DockerDNS bool `json:"docker_dns,omitempty" doc:"container: resolve names through Docker's embedded DNS server at 127.0.0.11"`
 
-	DNS       []string `json:"dns,omitempty" maxItems:"2" doc:"container: addresses of the DNS servers for names outside the cluster"`
-	DNSSearch []string `json:"dns_search,omitempty" maxItems:"5" doc:"container: search domains after the cluster's"`
+	DNS       []string `json:"dns,omitempty" maxItems:"2" doc:"container: up to 2 DNS servers for names outside the cluster; the gateway by default"`
+	DNSSearch []string `json:"dns_search,omitempty" maxItems:"5" doc:"container: up to 5 search domains after the cluster's"`
 
-	TTY       bool `json:"tty,omitempty" doc:"container: give its program a terminal"`
-	StdinOpen bool `json:"stdin_open,omitempty" doc:"container: keep its program's standard input open"`
+	TTY       bool `json:"tty,omitempty" doc:"container: give its program a terminal; its log then has one stream, and lines end with CR LF"`
+	StdinOpen bool `json:"stdin_open,omitempty" doc:"container: keep standard input open, so that a shell waits instead of exiting"`
 
-	UnsetEnvironment []string `json:"unset_environment,omitempty" maxItems:"2048" doc:"container: variables of the image that its programs do not get"`
+	UnsetEnvironment []string `json:"unset_environment,omitempty" maxItems:"2048" doc:"container: names of the image's variables to remove"`
 
 	HostMounts []HostMount `json:"host_mounts,omitempty" maxItems:"32" doc:"container: directories of its node that an operator has granted"`
 	Devices    []Device    `json:"devices,omitempty" maxItems:"32" doc:"container: devices of its node that an operator has granted"`
 
-	SecurityGroups []string `json:"security_groups,omitempty" null:"refused" want:"a list of groups such as [db]" maxItems:"8" doc:"names of the security groups that its instances are members of"`
+	SecurityGroups []string `json:"security_groups,omitempty" null:"refused" want:"a list of groups such as [db]" maxItems:"8" doc:"names of up to 8 security groups that its instances are members of"`
 
-	Snapshot *SnapshotOptions `json:"snapshot,omitempty" doc:"how snapshots and backups copy it while it runs"`
-	Backup   *bool            `json:"backup,omitempty" doc:"false leaves its instances and their volumes out of backups"`
+	Snapshot *SnapshotOptions `json:"snapshot,omitempty" doc:"how snapshots and backups copy an instance while it runs"`
+	Backup   *bool            `json:"backup,omitempty" doc:"false leaves its instances and their volumes out of backups; true by default"`
 }
 
 func (o Options) validate(kind Kind, problems *Problems) {

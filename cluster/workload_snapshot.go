@@ -7,10 +7,10 @@ import (
 
 // SnapshotOptions say how snapshots and backups copy a running instance.
 type SnapshotOptions struct {
-	Before     []string `json:"before,omitempty" maxItems:"64" doc:"container, process: command that runs in the instance before it is paused; if it fails, so does the copy"`
-	After      []string `json:"after,omitempty" maxItems:"64" doc:"container, process: command that runs afterwards, even if the copy failed"`
-	MaxPause   Duration `json:"max_pause,omitempty" doc:"the copy fails rather than pause the instance for longer; 30s by default"`
-	Pause      *bool    `json:"pause,omitempty" doc:"container, process: false reads the live files between the two commands"`
+	Before     []string `json:"before,omitempty" maxItems:"64" doc:"container, process: command that runs in the instance before it is paused; if it fails or takes more than 6 hours, the copy fails"`
+	After      []string `json:"after,omitempty" maxItems:"64" doc:"container, process: command that runs after the pause, for at most 5 minutes, even if the copy failed; its own failure is a warning"`
+	MaxPause   Duration `json:"max_pause,omitempty" doc:"the copy fails rather than pause the instance for longer, from 100ms to 1h; 30s by default"`
+	Pause      *bool    `json:"pause,omitempty" doc:"container, process: false copies without a pause, so only files that do not change between before and after, such as a dump, are reliable; true by default"`
 	GuestAgent bool     `json:"guest_agent,omitempty" doc:"vm: freeze its file systems through the QEMU guest agent"`
 }
 

@@ -73,7 +73,7 @@ func (s *Setup) checks() []check {
 		program := path.Base(source)
 		checks = append(checks, check{name: "program " + program, needed: true, look: func(context.Context) error {
 			if !exists(s.program(program)) {
-				return fmt.Errorf("%w: %s is missing: run `make build`, or `go install github.com/ciaocloud/ciao/%s@latest` where there is no checkout", cluster.ErrNotFound, s.program(program), source)
+				return fmt.Errorf("%w: %s is missing: keep the programs of a release in one directory, or build it with `make build` or `go install github.com/ciaocloud/ciao/%s@latest`", cluster.ErrNotFound, s.program(program), source)
 			}
 			return nil
 		}})

@@ -106,7 +106,7 @@ func (s *Setup) storageSection() (string, error) {
 		return "", fmt.Errorf("%w: --storage: %s: %w", cluster.ErrInvalid, s.config.Storage, err)
 	}
 	if !strings.HasPrefix(text, "storage:") {
-		return "", fmt.Errorf("%w: --storage: %s must begin with the line `storage:`; docs/operate/cluster-file.md has its keys", cluster.ErrInvalid, s.config.Storage)
+		return "", fmt.Errorf("%w: --storage: %s must begin with the line `storage:`; docs/reference/cluster-file.md has its keys", cluster.ErrInvalid, s.config.Storage)
 	}
 	return text, nil
 }

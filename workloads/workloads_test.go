@@ -12,11 +12,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/packages"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/internal/yamlfile"
 	"github.com/ciaocloud/ciao/workloads"
 )
 
@@ -89,18 +87,13 @@ func TestDevelopmentVMHasWhatTheClusterNeeds(t *testing.T) {
 	}
 }
 
-// TestDocumented: the manual has each workload, each key of a file and everything that a template
-// can name.
+// TestDocumented: the manual has each workload and everything that a template can name.
 func TestDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/use/vm-workloads.md")
 	require.NoError(t, err)
 	files, err := fs.Sub(workloads.Files, "ccloudvm")
 	require.NoError(t, err)
 	words := workload.Finder{Embedded: files}.Names()
-	words = append(words, yamlfile.Keys(ccloudvm.Spec{})...)
-	for _, key := range yamlfile.Keys(ccloudvm.VM{}) {
-		words = append(words, "vm."+key)
-	}
 	for name := range workload.Functions() {
 		words = append(words, name+" .")
 	}
@@ -110,7 +103,7 @@ func TestDocumented(t *testing.T) {
 		}
 	}
 	for _, word := range words {
-		if word != "vm" && !strings.Contains(string(page), "`"+word) {
+		if !strings.Contains(string(page), "`"+word) {
 			t.Errorf("docs/use/vm-workloads.md does not say what %s is", word)
 		}
 	}

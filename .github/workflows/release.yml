@@ -1,4 +1,5 @@
-# Builds the packages only after bat has passed on real clusters: docs/operate/release-gate.md.
+# Publishes a tag only if bat passes on real clusters and no vulnerability is known:
+# docs/develop/releasing.md.
 name: Release
 
 on:
@@ -27,7 +28,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the version comes from git describe
+          fetch-depth: 0 # for the tag, which gives the version
       - uses: actions/setup-go@v7
         with:
           go-version: ${{ env.GO_VERSION }}
@@ -65,9 +66,9 @@ jobs:
       - run: make vulncheck
 
   packages:
-    needs: gate
+    needs: [gate, vulnerabilities]
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
         with:
@@ -76,13 +77,32 @@ jobs:
         with:
           go-version: ${{ env.GO_VERSION }}
           check-latest: true
-      - run: make packages
+      - run: make release
       - uses: actions/upload-artifact@v7
         with:
           name: packages
           if-no-files-found: error
           path: |
-            bin/*.deb
-            bin/*.rpm
-            bin/arm64/*.deb
-            bin/arm64/*.rpm
+            bin/release/
+            bin/release-notes.md
+
+  # Only this job may write, and it runs no code of the repository.
+  publish:
+    needs: [packages]
+    if: github.event_name == 'push'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: packages
+      - run: |
+          (cd release && sha256sum --check SHA256SUMS)
+          if [[ $GITHUB_REF_NAME = *-* ]]; then prerelease=true; else prerelease=false; fi
+          gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$prerelease" \
+            --title "ciao ${GITHUB_REF_NAME#v}" --notes-file release-notes.md release/*

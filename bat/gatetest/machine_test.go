@@ -122,39 +122,6 @@ func buildFaultyCiao(t *testing.T) {
 	inCheckout(t, "go build -overlay "+dir+"/overlay.json -ldflags '-s -w' -o bin/faulty/ ./cluster/cmd/ciao")
 }
 
-// TestMachinePackages runs the job that follows the gate.
-func TestMachinePackages(t *testing.T) {
-	require.Slow(t)
-	require.Machine(t)
-	require.Command(t, "dpkg-deb")
-	packages := github(t, "release.yml")["packages"]
-	started := time.Now().Add(-time.Second)
-	for _, script := range packages.Script {
-		inCheckout(t, script)
-	}
-	root := t.TempDir()
-	for _, pattern := range packages.Artifacts {
-		files, err := filepath.Glob(filepath.Join(checkout, pattern))
-		require.NoError(t, err)
-		files = slices.DeleteFunc(files, func(name string) bool {
-			info, err := os.Stat(name)
-			return err != nil || info.ModTime().Before(started)
-		})
-		if len(files) != 1 {
-			t.Fatalf("the job built %v as %s", files, pattern)
-		}
-		if pattern == "bin/*.deb" {
-			require.NoError(t, exec.CommandContext(t.Context(), "dpkg-deb", "--extract", files[0], root).Run())
-		}
-	}
-	for _, name := range []string{"ciao", "singlevm", "ccloudvm", "ciao-bat"} {
-		said, err := exec.CommandContext(t.Context(), filepath.Join(root, "usr/bin", name), "--version").Output()
-		if err != nil || !bytes.HasPrefix(said, []byte(name+" version ")) {
-			t.Errorf("%s of the package says %q, %v", name, said, err)
-		}
-	}
-}
-
 // inCheckout builds as the caller of sudo, so that root leaves no files in the checkout or caches.
 func inCheckout(t *testing.T, script string) {
 	t.Helper()
@@ -171,7 +138,7 @@ func inCheckout(t *testing.T, script string) {
 func workspace(t *testing.T) string {
 	require.Docker(t)
 	dir := t.TempDir()
-	for _, name := range []string{"Makefile", "tests.mk", ".ci"} {
+	for _, name := range []string{"Makefile", "docs.mk", "release.mk", "tests.mk", ".ci", "internal"} {
 		target, err := filepath.Abs(filepath.Join(checkout, name))
 		require.NoError(t, err)
 		require.NoError(t, os.Symlink(target, filepath.Join(dir, name)))

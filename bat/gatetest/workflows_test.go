@@ -49,11 +49,13 @@ func github(t *testing.T, name string) workflow {
 		Name, On, Permissions, Concurrency any
 		Env                                map[string]string
 		Jobs                               map[string]struct {
-			Needs    string
-			RunsOn   string `yaml:"runs-on"`
-			Timeout  int    `yaml:"timeout-minutes"`
-			Env      map[string]string
-			Strategy struct {
+			Needs       []string
+			If          string
+			Permissions any
+			RunsOn      string `yaml:"runs-on"`
+			Timeout     int    `yaml:"timeout-minutes"`
+			Env         map[string]string
+			Strategy    struct {
 				FailFast bool `yaml:"fail-fast"`
 				Matrix   struct{ Shard []int }
 			}
@@ -66,7 +68,11 @@ func github(t *testing.T, name string) workflow {
 	load(t, ".github/workflows/"+name, &file)
 	jobs := workflow{}
 	for name, from := range file.Jobs {
-		j := job{Needs: strings.Fields(from.Needs)}
+		// With a status function, a job would run although one that it needs has failed.
+		if strings.Contains(from.If, "(") {
+			t.Fatalf("the tests cannot evaluate `if: %s`", from.If)
+		}
+		j := job{Needs: from.Needs}
 		for _, step := range from.Steps {
 			switch always := step.If == "always()"; {
 			case step.If != "" && !always:
@@ -157,6 +163,10 @@ func (j job) words() (shards []string) {
 func TestWorkflowsAgree(t *testing.T) {
 	hub, lab := github(t, "release.yml"), gitlab(t)
 	hub["test"] = github(t, "ci.yml")["test"]
+	if !slices.Equal(hub["publish"].Needs, []string{"packages"}) {
+		t.Errorf("publish must wait for the packages: %+v", hub["publish"])
+	}
+	delete(hub, "publish") // on GitLab, the artifacts are the release
 	comparable := cmp.Transformer("job", func(j job) string { return fmt.Sprintln(j.Needs, j.words(), j.Artifacts, j.KeepsAll) })
 	if diff := cmp.Diff(hub, lab, comparable); diff != "" {
 		t.Errorf("the workflows differ (-GitHub +GitLab):\n%s", diff)
@@ -164,8 +174,8 @@ func TestWorkflowsAgree(t *testing.T) {
 	if !slices.Equal(hub["test"].Script, []string{".ci/run"}) {
 		t.Errorf("a push runs %q", hub["test"].Script)
 	}
-	if !slices.Equal(hub["packages"].Needs, []string{"gate"}) || !hub["gate"].KeepsAll {
-		t.Errorf("packages must wait for the gate, and a failed gate must keep its reports: %+v", hub)
+	if !slices.Equal(hub["packages"].Needs, []string{"gate", "vulnerabilities"}) || !hub["gate"].KeepsAll {
+		t.Errorf("packages must wait for the gate and the scan, and a failed gate must keep its reports: %+v", hub)
 	}
 }
 

@@ -30,6 +30,8 @@ const exitInterrupted = 130
 // /usr/bin/bat.
 const packagedName = "ciao-bat"
 
+const usage = "Run the basic acceptance tests against a live cluster"
+
 const examples = `  bat                                  # all tests that are safe on this cluster
   bat --suite smoke                    # a quick check; or select by name: --run 'network/.*IP'
   bat --policy gate.yaml --junit results.xml   # gate a release`
@@ -54,7 +56,7 @@ func (c *command) main(ctx context.Context, args []string) int {
 	}
 	app := &cli.App{
 		Name:        name,
-		Usage:       "Run the basic acceptance tests against a live cluster",
+		Usage:       usage,
 		Version:     c.version,
 		UsageText:   strings.ReplaceAll(examples, "  bat ", "  "+name+" "),
 		Description: description,

@@ -40,8 +40,8 @@ func (c *creation) checkPrograms() error {
 		return nil
 	}
 	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
-		"the workload needs the programs %s, which are not beside ccloudvm in %s: put them there (`go install github.com/ciaocloud/ciao/{cluster,singlevm,bat}/cmd/...@latest` builds ciao's), or run ccloudvm in a checkout of ciao",
-		strings.Join(missing, ", "), filepath.Dir(c.Caller.Program))}
+		"the workload needs the programs %s, which are not beside ccloudvm in %s: put them there; for ciao's, use the ccloudvm of the full archive, https://github.com/ciaocloud/ciao/releases/latest/download/ciao-linux-%s.tar.gz",
+		strings.Join(missing, ", "), filepath.Dir(c.Caller.Program), arch.Host().Name)}
 }
 
 // programs shares copies of the workload's programs with the guest. Their own directory may hold

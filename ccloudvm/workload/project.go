@@ -18,19 +18,22 @@ import (
 
 // Project is what a project file says about one machine, besides its spec.
 type Project struct {
-	// GuestOnly are directories of the project that the guest keeps on its own disk.
+	// directories of the project that the guest keeps on its own, faster disk
 	GuestOnly []string `json:"guest_only"`
-	// Up are shell commands that run at every `ccloudvm up`.
+	// `sh -e` commands that run at every `ccloudvm up`, as your user, in the project's directory;
+	// one that ends with `&` is a server
 	Up []string `json:"up"`
-	// Localhost forwards the ports of servers from the host's localhost, too.
+	// also forwards the servers' ports from the host's localhost
 	Localhost *bool `json:"localhost"`
-	// DevContainer is the path of a devcontainer.json whose container runs in the guest.
+	// the path of a devcontainer.json whose container runs in the guest
 	DevContainer string `json:"devcontainer"`
 }
 
 // projectKey is the schema of the key "project".
 type projectKey struct {
 	Project
+	// up to 16 VMs by name. Each takes the file's top-level keys other than `version` and
+	// `project`, and the other keys of `project`
 	Machines map[string]machineKey `json:"machines"`
 }
 

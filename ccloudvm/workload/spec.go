@@ -87,8 +87,11 @@ func (l *level) passedOver(ws *Workspace) Problems {
 
 // specFile is the form of a spec document.
 type specFile struct {
+	// with `1`, unknown keys are errors, and templates use `${{ … }}`; without it, the file has the
+	// format of the original ccloudvm; required in `ccloudvm.yaml`
 	Version int `json:"version"`
 	ccloudvm.Spec
+	// what `ccloudvm up` does; it is not inherited, and `ccloudvm create` ignores it
 	Project projectKey `json:"project"`
 }
 

@@ -9,11 +9,20 @@ import (
 
 // Edge configures `ciao run member`, which makes a cluster of one machine a member of an edge.
 type Edge struct {
-	Address   string `yaml:"address"`   // IPv4 address that other members dial; empty disables it
-	CPUClass  string `yaml:"cpu_class"` // low or high
-	Directory string `yaml:"directory"` // only root can enter it
-	// Disk limits for all guests and for each guest, including images. Zero selects the default.
-	DiskMiB          cluster.Limit `yaml:"disk_mib,omitempty"`
+	// the IPv4 address at which other members reach this machine; empty disables membership. If
+	// `network.underlay` loses this address and `network.address` is not set, the member uses the
+	// interface's new address, without updating this key
+	Address string `yaml:"address"`
+	// `low` or `high`; containers that ask for `high` run only on such members; low by default
+	CPUClass string `yaml:"cpu_class"`
+	// contains the keys, records and socket of `ciao run member`; only root can enter it;
+	// /var/lib/ciao/edge by default
+	Directory string `yaml:"directory"`
+	// disk space of all hosted containers and their images, in MiB; a quarter of Docker's disk by
+	// default
+	DiskMiB cluster.Limit `yaml:"disk_mib,omitempty"`
+	// disk space of a single hosted container, in MiB; by default half of `edge.disk_mib`, and at
+	// most 10240
 	ContainerDiskMiB cluster.Limit `yaml:"container_disk_mib,omitempty"`
 }
 

@@ -8,7 +8,9 @@ import (
 
 // Ingress has the settings of the HTTPS ingress that the API must not change. Controllers read it.
 type Ingress struct {
-	DNSHook string `yaml:"dns_hook"` // program that sets the records of DNS-01 challenges
+	// absolute path of a program that sets DNS-01 records, for wildcard certificates and private
+	// networks; read by controllers
+	DNSHook string `yaml:"dns_hook"`
 }
 
 func (i Ingress) validate(problems *cluster.Problems) {

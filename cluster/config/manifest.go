@@ -27,16 +27,21 @@ type Manifest struct {
 
 // Volume is an entry of a manifest's volumes. It is created if it is missing, and never changed.
 type Volume struct {
-	Name    string `yaml:"name"`
-	SizeMiB int64  `yaml:"size_mib"`
-	Image   string `yaml:"image"` // uploaded image that it begins as a copy of
-	From    string `yaml:"from"`  // snapshot or backup to create it from
-	Part    string `yaml:"part"`  // of From, if that has several
-	// Storage is where it is created; empty leaves that to the cluster.
+	// up to 63 lower-case letters, digits and hyphens; required
+	Name string `yaml:"name"`
+	// its size in MiB; a larger value grows an existing volume; required without `image` or `from`
+	SizeMiB int64 `yaml:"size_mib"`
+	// an uploaded image that it begins as a copy of
+	Image string `yaml:"image"`
+	// a snapshot or backup to create it from; not with `image`
+	From string `yaml:"from"`
+	// the part of `from` to use, if that has several
+	Part string `yaml:"part"`
+	// where a new volume is stored: `local` or `ceph`; the cluster's choice by default
 	Storage cluster.Storage `yaml:"storage"`
-	// AnyProject accepts an existing volume that belongs to another project.
+	// accepts an existing volume that belongs to another project
 	AnyProject bool `yaml:"any_project"`
-	// Backup, if false, excludes the volume from backups.
+	// `false` leaves it out of backups; true by default
 	Backup *bool `yaml:"backup"`
 	// DefaultSize means that SizeMiB is a default, so an existing volume is not grown to it.
 	DefaultSize bool `yaml:"-"`
@@ -45,10 +50,14 @@ type Volume struct {
 // Instances are instances of one workload. A single one has the name itself; several have NAME-1,
 // NAME-2, ….
 type Instances struct {
-	Name     string            `yaml:"name"`
-	Workload string            `yaml:"workload"` // name
-	Count    int               `yaml:"count"`    // default 1
-	Labels   map[string]string `yaml:"labels"`
+	// the name of a single instance; several are named NAME-1, NAME-2 and so on; required
+	Name string `yaml:"name"`
+	// a workload of the manifest, or one that exists; required
+	Workload string `yaml:"workload"`
+	// the number of instances; 1 by default
+	Count int `yaml:"count"`
+	// labels of the instances
+	Labels map[string]string `yaml:"labels"`
 }
 
 // Names are the names of the instances.
@@ -62,15 +71,23 @@ func (i Instances) Names() []string {
 }
 
 type manifestFile struct {
-	Name      string         `yaml:"name"`
+	// the project that its services, jobs, volumes and security groups belong to
+	Name string `yaml:"name"`
+	// templates of instances
 	Workloads []workloadFile `yaml:"workloads" like:"{name: web, kind: container, image: busybox}"`
-	Instances []Instances    `yaml:"instances" like:"{name: front, workload: web, count: 2}"`
-	Services  []serviceFile  `yaml:"services" like:"{name: web, workload: web, count: 3}"`
-	Jobs      []Job          `yaml:"jobs" like:"{name: report, workload: report, schedule: '@daily'}"`
-	Volumes   []Volume       `yaml:"volumes" like:"{name: data, size_mib: 1024}"`
+	// instances that belong to no service or job
+	Instances []Instances `yaml:"instances" like:"{name: front, workload: web, count: 2}"`
+	// instances that are kept running and updated
+	Services []serviceFile `yaml:"services" like:"{name: web, workload: web, count: 3}"`
+	// workloads that run to completion
+	Jobs []Job `yaml:"jobs" like:"{name: report, workload: report, schedule: '@daily'}"`
+	// named volumes
+	Volumes []Volume `yaml:"volumes" like:"{name: data, size_mib: 1024}"`
 
+	// where backups are stored
 	Repositories []repositoryFile `yaml:"repositories" like:"{name: offsite, address: 's3:https://HOST/BUCKET', password_file: offsite.key}"`
 
+	// firewall rules for instances
 	SecurityGroups []securityGroupFile `yaml:"security_groups" like:"{name: db, inbound: [{from: app, port: 5432}]}"`
 }
 

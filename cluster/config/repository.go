@@ -14,11 +14,16 @@ import (
 
 // Repository is an entry of a manifest's repositories, with the content of the files that it names.
 type Repository struct {
-	Name     string            `yaml:"name"`
-	Address  string            `yaml:"address"`
-	Schedule string            `yaml:"schedule"`
-	TimeZone string            `yaml:"time_zone"`
-	Keep     cluster.Retention `yaml:"keep" want:"a mapping, such as {daily: 7, weekly: 4}"`
+	// up to 50 lower-case letters, digits and hyphens; required
+	Name string `yaml:"name"`
+	// `s3:https://HOST/BUCKET[/PATH]`, which cannot be changed later; required
+	Address string `yaml:"address"`
+	// when backups run, as in a job's `schedule`; without one, they run only on request
+	Schedule string `yaml:"schedule"`
+	// IANA time zone of `schedule` and `keep`; UTC by default
+	TimeZone string `yaml:"time_zone"`
+	// which backups are kept, such as `{daily: 7, weekly: 4}`; all by default
+	Keep cluster.Retention `yaml:"keep" want:"a mapping, such as {daily: 7, weekly: 4}"`
 
 	// Each is nil if the entry names no such file.
 	Password    *string        `yaml:"-"`
@@ -28,9 +33,13 @@ type Repository struct {
 
 type repositoryFile struct {
 	Repository
-	PasswordFile    string `yaml:"password_file"`
+	// file with the password that encrypts the backups; the stored password by default
+	PasswordFile string `yaml:"password_file"`
+	// env file with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; the stored credentials by
+	// default
 	CredentialsFile string `yaml:"credentials_file"`
-	CAFile          string `yaml:"ca_file"`
+	// CA certificate file for the S3 server; the stored certificate by default
+	CAFile string `yaml:"ca_file"`
 }
 
 // InRepository prefixes err with the file and line of a key of Repositories[n]. The key may be

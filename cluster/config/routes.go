@@ -10,13 +10,18 @@ import (
 
 // RouteKeys declare the routes of a service, in a manifest and in a Compose file's x-ciao.
 type RouteKeys struct {
-	Host   string          `yaml:"host"` // short for one more route
-	Port   int             `yaml:"port"` // of the routes that name none
+	// a host name at which the ingress serves it; short for one more item of `routes`
+	Host string `yaml:"host"`
+	// the port of the routes that name none
+	Port int `yaml:"port"`
+	// the URLs at which the ingress serves it
 	Listed []cluster.Route `yaml:"routes" like:"{host: shop.example.org, path: /api, port: 8080}" nulls:"empty"`
 
-	// The protections of Host's route.
-	Allow       []string             `yaml:"allow" null:"refused" want:"a list of clients such as [10.8.0.0/16]"`
-	Password    string               `yaml:"password" null:"refused" want:"the name of a secret"`
+	// `allow` for the route of `host`; not with `routes`
+	Allow []string `yaml:"allow" null:"refused" want:"a list of clients such as [10.8.0.0/16]"`
+	// `password` for the route of `host`; not with `routes`
+	Password string `yaml:"password" null:"refused" want:"the name of a secret"`
+	// `forward_auth` for the route of `host`; not with `routes`
 	ForwardAuth *cluster.ForwardAuth `yaml:"forward_auth" null:"refused" want:"a mapping such as {url: 'http://auth:9091/verify'}"`
 }
 

@@ -18,19 +18,28 @@ type SecurityGroup struct {
 
 // securityGroupFile refuses keys without a value, because each key that is left out allows more.
 type securityGroupFile struct {
-	Name     string     `yaml:"name"`
-	Project  string     `yaml:"project"`
-	Inbound  []ruleFile `yaml:"inbound" single:"true" null:"refused" want:"none or a list of rules such as [{from: app, port: 5432}]"`
+	// the name that workloads and rules refer to; required
+	Name string `yaml:"name"`
+	// the project that it belongs to; the manifest's `name` by default
+	Project string `yaml:"project"`
+	// the connections that members accept, or `none`; without it, this group does not restrict them
+	Inbound []ruleFile `yaml:"inbound" single:"true" null:"refused" want:"none or a list of rules such as [{from: app, port: 5432}]"`
+	// the connections that members may open, or `none`; without it, this group does not restrict
+	// them
 	Outbound []ruleFile `yaml:"outbound" single:"true" null:"refused" want:"none or a list of rules such as [{to: db, port: 5432}]"`
 
 	Shown yamlfile.Ignored `yaml:"id tenant members member_names created changed"` // what `ciao show security-group` adds
 }
 
 type ruleFile struct {
-	From     string           `yaml:"from"`
-	To       string           `yaml:"to"`
+	// the peer that connects; required in `inbound`
+	From string `yaml:"from"`
+	// the peer to connect to; required in `outbound`
+	To string `yaml:"to"`
+	// `tcp`, `udp` or `icmp`; by default `tcp` with a port, otherwise all
 	Protocol cluster.Protocol `yaml:"protocol" null:"refused" want:"tcp, udp or icmp"`
-	Port     rulePorts        `yaml:"port" null:"refused" want:"a port such as 5432 or a range such as 8000-8100"`
+	// the receiver's port, such as `5432`, or a range such as `8000-8100`; all by default
+	Port rulePorts `yaml:"port" null:"refused" want:"a port such as 5432 or a range such as 8000-8100"`
 
 	Word *string `yaml:"-" scalar:"true"` // written in place of a rule
 }

@@ -14,15 +14,25 @@ import (
 
 // Service is an entry of a manifest's services.
 type Service struct {
-	Name      string               `yaml:"name"`
-	Workload  string               `yaml:"workload"` // name
-	Count     *int                 `yaml:"count"`    // nil keeps the count that the service has
-	Labels    map[string]string    `yaml:"labels"`
-	Update    cluster.UpdatePolicy `yaml:"update"`
-	OnLost    cluster.LostPolicy   `yaml:"on_lost"`
-	Aliases   []string             `yaml:"aliases"`
+	// its DNS name: up to 50 lower-case letters, digits and hyphens; required
+	Name string `yaml:"name"`
+	// a workload of the manifest, or one that exists; required
+	Workload string `yaml:"workload"`
+	// the number of instances, from 0 to 1000; omit it if you use `ciao scale`; by default its
+	// current count, or 1 for a new service
+	Count *int `yaml:"count"`
+	// labels of the service and of its instances
+	Labels map[string]string `yaml:"labels"`
+	// how its instances are updated
+	Update cluster.UpdatePolicy `yaml:"update"`
+	// what happens to an instance on a missing node: `replace` or `wait`; by default `wait` for a
+	// VM and with data volumes, grants or `together`, otherwise `replace`
+	OnLost cluster.LostPolicy `yaml:"on_lost"`
+	// up to 32 further DNS names, which only its project resolves
+	Aliases []string `yaml:"aliases"`
+	// up to 64 services that it waits for
 	DependsOn []cluster.Dependency `yaml:"depends_on" like:"{service: db, condition: ready}"`
-	// Project is the manifest's name, unless the entry names another.
+	// the project that it belongs to; the manifest's `name` by default
 	Project string `yaml:"project"`
 	// Routes are canonical. Files have [RouteKeys].
 	Routes []cluster.Route `yaml:"-"`
@@ -36,8 +46,11 @@ type serviceFile struct {
 
 // Job is an entry of a manifest's jobs. Its Project is as that of a [Service].
 type Job struct {
-	Name     string `yaml:"name"`
-	Workload string `yaml:"workload"` // name
+	// up to 50 lower-case letters, digits and hyphens; required
+	Name string `yaml:"name"`
+	// a workload of the manifest, or one that exists; its `on_exit` and `drain` are ignored;
+	// required
+	Workload string `yaml:"workload"`
 	cluster.JobSpec
 }
 

@@ -19,11 +19,16 @@ const maxEnvFiles = 32
 
 // workloadFileItem is an item of a workload's files. It has content, or the name of a file with it.
 type workloadFileItem struct {
-	Source  string `yaml:"source"`
+	// a file to read, relative to the workload's file; it may be binary; required without `content`
+	Source string `yaml:"source"`
+	// the text itself, instead of `source`
 	Content string `yaml:"content" null:"text"`
-	Base64  bool   `yaml:"base64"`
-	Target  string `yaml:"target"`
-	Mode    string `yaml:"mode"`
+	// `content` is in base64, and is decoded first
+	Base64 bool `yaml:"base64"`
+	// absolute path in the instance; not in `/proc`, `/sys`, `/dev` or `/run/secrets`; required
+	Target string `yaml:"target"`
+	// permissions in octal; 0644 by default
+	Mode string `yaml:"mode"`
 }
 
 // sideFiles reads the files that a workload file refers to. The zero value reads nothing: it stands

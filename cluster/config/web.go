@@ -25,34 +25,58 @@ const WebOnIngress = "ingress"
 
 // Web configures the web UI that users log in to. The controller reads the log-in settings.
 type Web struct {
-	Listen string `yaml:"listen"` // address of `ciao run web`, or WebOnIngress; empty disables it
-	// where browsers reach the UI; after loading, an origin as browsers write it
-	URL         string `yaml:"url"`
-	Certificate string `yaml:"certificate"` // file with the TLS chain; empty serves plain HTTP
-	Key         string `yaml:"key"`         // file with its key
-	// addresses or prefixes of reverse proxies, whose X-Forwarded-For is trusted
+	// address of the web UI's daemon, such as `:8893`, or `ingress` to serve it through the
+	// ingress, in which case the controllers need that value too; empty disables it
+	Listen string `yaml:"listen"`
+	// the address that browsers open, such as `https://cloud.example.com:8893`, without a path;
+	// `http` only for `localhost`. The controller puts it in invitation links, and no tenant can
+	// have a route for its host; required with `web.listen`
+	//
+	// After loading, it is an origin as browsers write it.
+	URL string `yaml:"url"`
+	// file with the UI's TLS certificate chain; without it, the daemon serves plain HTTP to
+	// `web.proxies`
+	Certificate string `yaml:"certificate"`
+	// file with the certificate's key
+	Key string `yaml:"key"`
+	// addresses or prefixes of reverse proxies, such as `[127.0.0.1]`; `X-Forwarded-For` is trusted
+	// only from them
 	Proxies []string `yaml:"proxies,omitempty"`
-	// users without a second factor can only set one up
+	// users without a second factor can only set one up; read by controllers, and not allowed with
+	// `web.oidc`
 	RequireSecondFactor bool `yaml:"require_second_factor,omitempty"`
-	OIDC                OIDC `yaml:"oidc,omitempty"`
+	// single sign-on with an OpenID Connect provider
+	OIDC OIDC `yaml:"oidc,omitempty"`
 }
 
 // OIDC names the OpenID Connect provider that users log in with.
 type OIDC struct {
-	Issuer           string     `yaml:"issuer"` // empty disables OIDC
-	ClientID         string     `yaml:"client_id"`
-	ClientSecretFile string     `yaml:"client_secret_file"` // empty for a public client
-	Label            string     `yaml:"label"`              // the provider's name on the button
-	Scopes           []string   `yaml:"scopes,omitempty"`   // after loading, they include openid
-	CA               string     `yaml:"ca"`                 // file with the issuer's CA; default the system's
-	NewUsers         OIDCFilter `yaml:"new_users,omitempty" null:"written"`
+	// the provider's URL, exactly as in its ID tokens; the controller needs it too; empty disables
+	// single sign-on
+	Issuer string `yaml:"issuer"`
+	// the application's id at the provider; the controller needs it too; required with the issuer
+	ClientID string `yaml:"client_id"`
+	// file with the client secret; empty for a public client
+	ClientSecretFile string `yaml:"client_secret_file"`
+	// the provider's name: the button says "Log in with LABEL"; `single sign-on` by default
+	Label string `yaml:"label"`
+	// scopes to request besides `openid`; `[profile, email]` by default
+	//
+	// After loading, they include openid.
+	Scopes []string `yaml:"scopes,omitempty"`
+	// CA certificate file for the provider; the controller needs it too; the system's CAs by
+	// default
+	CA string `yaml:"ca"`
+	// who may log in without a role; read by controllers. Each condition that is set must hold, and
+	// an empty section admits nobody
+	NewUsers OIDCFilter `yaml:"new_users,omitempty" null:"written"`
 }
 
 // OIDCFilter limits who may log in before having had a role. Every condition that is set must hold.
 type OIDCFilter struct {
-	// of the verified e-mail address
+	// domains of verified e-mail addresses, such as `[example.com]`; all by default
 	Domains []string `yaml:"domains,omitempty"`
-	// accepted values, by the claim's name
+	// required claims with their accepted values, such as `{groups: [developers]}`
 	Claims map[string][]string `yaml:"claims,omitempty"`
 }
 

@@ -25,14 +25,22 @@ type Workload struct {
 // workloadFile is the form of the file: the fields of the spec, some in another notation, with name
 // and visibility.
 type workloadFile struct {
-	Name       string             `yaml:"name"`
+	// 1 to 63 lower-case letters, digits and inner hyphens; required
+	Name string `yaml:"name"`
+	// `public` shows it to all tenants, and needs an operator; private by default
 	Visibility cluster.Visibility `yaml:"visibility"`
 	cluster.WorkloadSpec
-	Ports     []workloadPort       `yaml:"ports" like:"{port: 80, published: 8080}"`
-	Volumes   []cluster.VolumeSpec `yaml:"volumes" like:"{volume: data, target: /data}"`
-	StopGrace grace                `yaml:"stop_grace"`
-	EnvFile   []string             `yaml:"env_file" single:"true"`
-	Files     []workloadFileItem   `yaml:"files" like:"{source: app.conf, target: /etc/app.conf}"`
+	// published ports, which can be reached from outside the tenant's network
+	Ports []workloadPort `yaml:"ports" like:"{port: 80, published: 8080}"`
+	// the volumes that its instances mount
+	Volumes []cluster.VolumeSpec `yaml:"volumes" like:"{volume: data, target: /data}"`
+	// time between the stop signal and the kill, up to 10m; 10s by default
+	StopGrace grace `yaml:"stop_grace"`
+	// an env file with more variables, or a list of up to 32. Later files override earlier ones,
+	// and `environment` overrides all
+	EnvFile []string `yaml:"env_file" single:"true"`
+	// configuration files that are put into its instances
+	Files []workloadFileItem `yaml:"files" like:"{source: app.conf, target: /etc/app.conf}"`
 
 	Shown yamlfile.Ignored `yaml:"id tenant project created"` // what `ciao show workload` adds
 }
@@ -47,11 +55,19 @@ func (g *grace) UnmarshalText(text []byte) (err error) {
 }
 
 type workloadPort struct {
-	Port      portRange           `yaml:"port"`
-	Protocol  cluster.Protocol    `yaml:"protocol"`
-	Address   cluster.PortAddress `yaml:"address"`
-	Published portRange           `yaml:"published"`
-	Last      int                 `yaml:"last"` // `ciao show workload` writes ranges with it
+	// the port that the instance listens on, or a range such as `8000-8099`; required
+	Port portRange `yaml:"port"`
+	// `tcp` or `udp`; tcp by default
+	Protocol cluster.Protocol `yaml:"protocol"`
+	// where it is published: `cnci` (the CNCI of its subnet), `external-ip` (its external IPs) or
+	// `ingress` (every ingress node, for a service in a cluster with shared egress); cnci by
+	// default
+	Address cluster.PortAddress `yaml:"address"`
+	// the port at that address, or the first of a range; by default a free port for a single port
+	// at the CNCI, otherwise `port`
+	Published portRange `yaml:"published"`
+	// the end of a range that begins at `port`, as `ciao show workload` writes it
+	Last int `yaml:"last"`
 }
 
 // LoadWorkload reads a workload file.

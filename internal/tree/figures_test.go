@@ -21,7 +21,8 @@ func TestREADMEQuotesCurrentFigures(t *testing.T) {
 	figure := regexp.MustCompile(`\d+(\.\d+)?\s(×|ms\b|s\b|MiB\b)`)
 	figures := func(text string) []string { return figure.FindAllString(strings.ReplaceAll(text, "\n", " "), -1) }
 	target := regexp.MustCompile(`[≤≥<] [\d.]+`)
-	quoted, measured := figures(string(readme)), figures(target.ReplaceAllString(string(page), ""))
+	transcript := regexp.MustCompile("(?s)```console.*?```") // it shows the times of one run
+	quoted, measured := figures(transcript.ReplaceAllString(string(readme), "")), figures(target.ReplaceAllString(string(page), ""))
 	if len(quoted) == 0 {
 		t.Error("found no figures in README.md")
 	}

@@ -43,20 +43,25 @@ func (c constants) value(name string) constant.Value {
 	return found.Val()
 }
 
-func (c constants) load(directory string) *types.Scope {
+// parsePackage parses the files of a directory, other than its tests.
+func parsePackage(t *testing.T, positions *token.FileSet, directory string) (files []*ast.File) {
 	names, _ := filepath.Glob(filepath.Join(directory, "*.go")) // the pattern is valid
-	positions := token.NewFileSet()
-	var files []*ast.File
 	for _, name := range names {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
-		file, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(positions, name, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
-			c.t.Fatal(err)
+			t.Fatal(err)
 		}
 		files = append(files, file)
 	}
+	return files
+}
+
+func (c constants) load(directory string) *types.Scope {
+	positions := token.NewFileSet()
+	files := parsePackage(c.t, positions, directory)
 	// Without an importer there are errors, which leave the package's own constants intact.
 	config := types.Config{IgnoreFuncBodies: true, Error: func(error) {}}
 	checked, _ := config.Check(directory, positions, files, nil)

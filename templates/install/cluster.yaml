@@ -1,5 +1,5 @@
 # The settings of this machine's ciao daemons. What you add or change here stays when `ciao init` or `ciao join` runs
-# again; the manual has all keys (docs/operate/cluster-file.md).
+# again; the manual has all keys (docs/reference/cluster-file.md).
 api_version: {{.Version}}
 name: {{yaml .Name}}
 pki:

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/bat/runner"
 	"github.com/ciaocloud/ciao/bat/suite"
 	"github.com/ciaocloud/ciao/internal/terminal"
+	buildversion "github.com/ciaocloud/ciao/internal/version"
 )
 
 // version is set when the Makefile links the program.
@@ -17,7 +18,7 @@ var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	code := runner.Main(ctx, terminal.Version(version), suite.All(), os.Args[1:], terminal.Standard())
+	code := runner.Main(ctx, buildversion.Of(version), suite.All(), os.Args[1:], terminal.Standard())
 	stop()
 	os.Exit(code)
 }

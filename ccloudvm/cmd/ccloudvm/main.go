@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/cli"
 	"github.com/ciaocloud/ciao/internal/terminal"
+	buildversion "github.com/ciaocloud/ciao/internal/version"
 )
 
 // version is set when the Makefile links the program.
@@ -21,7 +22,7 @@ var version string
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	code := cli.Run(ctx, terminal.Version(version), os.Args[1:], terminal.Standard())
+	code := cli.Run(ctx, buildversion.Of(version), os.Args[1:], terminal.Standard())
 	stop()
 	os.Exit(code)
 }

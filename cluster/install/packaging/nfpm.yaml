@@ -14,16 +14,23 @@ description: |
   singlevm sets up a cluster on one machine, ccloudvm creates development VMs,
   and ciao-bat runs the acceptance tests.
 
+# Modes are explicit, so that the builder's umask has no effect.
 contents:
-  - {src: '${BIN}/ciao', dst: /usr/bin/ciao, expand: true}
-  - {src: '${BIN}/singlevm', dst: /usr/bin/singlevm, expand: true}
-  - {src: '${BIN}/ccloudvm', dst: /usr/bin/ccloudvm, expand: true}
+  - {src: '${BIN}/ciao', dst: /usr/bin/ciao, expand: true, file_info: &program {mode: 0755}}
+  - {src: '${BIN}/singlevm', dst: /usr/bin/singlevm, expand: true, file_info: *program}
+  - {src: '${BIN}/ccloudvm', dst: /usr/bin/ccloudvm, expand: true, file_info: *program}
   # Fedora's bat and Debian's bacula-console-qt own the name bat.
-  - {src: '${BIN}/bat', dst: /usr/bin/ciao-bat, expand: true}
-  - {src: bin/completions/bash/*, dst: /usr/share/bash-completion/completions/}
-  - {src: bin/completions/zsh/*, dst: /usr/share/zsh/vendor-completions/, packager: deb}
-  - {src: bin/completions/zsh/*, dst: /usr/share/zsh/site-functions/, packager: rpm}
-  - {src: bin/completions/fish/*, dst: /usr/share/fish/vendor_completions.d/}
+  - {src: '${BIN}/bat', dst: /usr/bin/ciao-bat, expand: true, file_info: *program}
+  - {src: bin/share/man/man1/*, dst: /usr/share/man/man1/, file_info: &text {mode: 0644}}
+  - {src: bin/share/doc/ciao/*, dst: /usr/share/doc/ciao/, file_info: *text}
+  - {src: bin/share/examples, dst: /usr/share/doc/ciao/examples, type: tree}
+  - {src: bin/completions/bash/*, dst: /usr/share/bash-completion/completions/, file_info: *text}
+  - {src: bin/completions/zsh/*, dst: /usr/share/zsh/vendor-completions/, packager: deb, file_info: *text}
+  - {src: bin/completions/zsh/*, dst: /usr/share/zsh/site-functions/, packager: rpm, file_info: *text}
+  - {src: bin/completions/fish/*, dst: /usr/share/fish/vendor_completions.d/, file_info: *text}
+
+rpm:
+  buildhost: localhost
 
 scripts:
   postinstall: cluster/install/packaging/installed.sh

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/ciaocloud/ciao/internal/terminal"
+	buildversion "github.com/ciaocloud/ciao/internal/version"
 	"github.com/ciaocloud/ciao/singlevm"
 )
 
@@ -22,7 +23,7 @@ func main() {
 		os.Exit(1)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := singlevm.Main(ctx, terminal.Version(version), os.Args[1:], terminal.Standard())
+	code := singlevm.Main(ctx, buildversion.Of(version), os.Args[1:], terminal.Standard())
 	stop()
 	os.Exit(code)
 }

@@ -27,7 +27,7 @@ func TestSystemWithoutCheckout(t *testing.T) {
 	programs, _ := installed(t)
 	for _, program := range []string{"ciao", "singlevm", "bat", "ccloudvm"} {
 		said, err := exec.CommandContext(t.Context(), filepath.Join(programs, program), "--version").CombinedOutput()
-		if err != nil || !strings.Contains(string(said), release) {
+		if err != nil || !strings.Contains(string(said), release[1:]) {
 			t.Errorf("%s --version: %s, %v; want %s", program, said, err, release)
 		}
 	}
@@ -60,7 +60,7 @@ func TestSystemDevelopmentVMAlone(t *testing.T) {
 	user.Dir, user.Stderr = t.TempDir(), t.Output()
 	user.Env = append(environment, "XDG_CACHE_HOME="+images, "XDG_DATA_HOME="+t.TempDir())
 	said, err := user.Output()
-	if err != nil || !strings.Contains(string(said), release) || !strings.HasSuffix(string(said), "node ready\n") {
+	if err != nil || !strings.Contains(string(said), release[1:]) || !strings.HasSuffix(string(said), "node ready\n") {
 		t.Errorf("%v:\n%s", err, said)
 	}
 }

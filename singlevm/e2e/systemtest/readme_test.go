@@ -2,6 +2,7 @@ package systemtest
 
 import (
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -12,7 +13,8 @@ import (
 )
 
 // TestSystemREADMEDebian13 pastes the README's commands as an ordinary user, and deploys a project
-// with `build:` before the last of them. Unlike other guests, this one starts without Docker.
+// with `build:` before the last of them. The guest has only the release's archive: no Docker, Go,
+// make or checkout.
 func TestSystemREADMEDebian13(t *testing.T) {
 	require.Release(t)
 	require.Guest(t)
@@ -28,15 +30,21 @@ func TestSystemREADMEDebian13(t *testing.T) {
 		t.Fatal("the README no longer removes its application")
 	}
 
+	files := sharedDirectory(t)
+	onHost(t, `git clone -q --depth=1 "file://$PWD" "$2"
+		PATH=$PWD/bin/mdbook/bin:$PATH make -C "$2" release ARCHES="$3" CLIENTS=
+		cp "$2/bin/release/ciao-linux-$3.tar.gz" "$1/ciao.tar.gz"
+		cp -r singlevm/e2e/systemtest/testdata/readme singlevm/e2e/machinetest/testdata/prints.sh "$1"
+		chmod -R a+rX "$1"`, files, t.TempDir(), runtime.GOARCH)
+	tiny(t, files)
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{
-		Suite: "trixie", Packages: []string{"apparmor", "make"}, MemoryMiB: 3500,
-		Change: sharing(checkout(t), "trixie"),
+		Suite: "trixie", Packages: []string{"apparmor"}, MemoryMiB: 3500,
+		Change: sharing(files, "trixie"),
 	}), t: t}
-	m.run("the user is not root, and has no Docker", `[ "$(id -u)" != 0 ] && ! hash docker 2>/dev/null`)
-	m.run("clone the sources", clone)
-	const prelude = ". ciao/singlevm/e2e/systemtest/testdata/readme/prelude.sh\n"
+	m.run("the user is not root, and has no Docker or Go", `[ "$(id -u)" != 0 ] && ! type docker 2>/dev/null && ! type go 2>/dev/null`)
+	m.run("mount the host's files", mountShare+" && cp -r /mnt/readme . && "+provide)
+	const prelude = ". readme/prelude.sh\n"
 	m.run("the first commands", guest.Quote("bash", "-c", prelude+first))
 	m.run("the quick start", guest.Quote("bash", "-c", prelude+"cd ciao\n"+quickStart[:end]+"own_project\n"+quickStart[end:]))
 	m.run("root owns nothing in the user's home", `! sudo find ~ -uid 0 | grep .`)
-	m.run("make clean", "cd ciao && make clean && [ ! -e bin ]")
 }

@@ -70,6 +70,8 @@ func system(t *testing.T, suite string) {
 	if diff := cmp.Diff(before, m.look()); diff != "" {
 		t.Errorf("cleanup did not leave the machine as it was (-before +after):\n%s", diff)
 	}
+	m.run("root owns nothing in the user's home", `! sudo find ~ -uid 0 | grep .`)
+	m.run("make clean", "cd ciao && make clean && [ ! -e bin ]")
 }
 
 // sharing gives a guest a directory, and takes virtualisation from it where that is no good. An

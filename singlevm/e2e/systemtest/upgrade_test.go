@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,16 +21,19 @@ func TestSystemUpgradeDebian13(t *testing.T) {
 	require.Release(t)
 	require.Guest(t)
 	t.Parallel()
+	printed, err := exec.CommandContext(t.Context(), "../../../internal/version/print").Output()
+	require.NoError(t, err)
+	version := strings.TrimSpace(string(printed)) // apt must take it for an upgrade
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{
 		Suite: "trixie", Packages: installedPackages("trixie"), MemoryMiB: 3500,
-		Change: sharing(upgradeFiles(t), "trixie"),
+		Change: sharing(upgradeFiles(t, version), "trixie"),
 	}), t: t, state: memberState}
 	h := &host{machine: m, data: rand.Text()}
 	h.installLastRelease()
 	h.deploy()
 	h.route()
 	h.verify("under the last release")
-	h.upgrade()
+	h.upgrade(version)
 	h.restartLauncher()
 	h.Reboot(t)
 	h.verify("after a reboot")
@@ -49,14 +53,14 @@ const (
 const guestAddress = "10.0.2.15"
 
 // upgradeFiles returns a directory with testdata/upgrade, old.deb and new.deb.
-func upgradeFiles(t *testing.T) string {
+func upgradeFiles(t *testing.T, version string) string {
 	t.Helper()
 	directory := sharedDirectory(t)
 	require.NoError(t, os.CopyFS(filepath.Join(directory, "files"), os.DirFS("testdata/upgrade")))
 	old, err := os.ReadFile(lastReleasePackage(t))
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(directory, "old.deb"), old, 0o644))
-	buildPackage(t, "HEAD", newerVersion, filepath.Join(directory, "new.deb"))
+	buildPackage(t, "HEAD", version, filepath.Join(directory, "new.deb"))
 	return directory
 }
 
@@ -99,11 +103,12 @@ func (h *host) deploy() {
 
 // upgrade follows docs/operate/upgrade.md, and then replaces one of the project's two containers,
 // so that the project has one of each release.
-func (h *host) upgrade() {
+func (h *host) upgrade(version string) {
 	h.t.Helper()
 	before := h.containers()
 	h.run("upgrade the package", "sudo ciao store backup --keys before-upgrade.backup && sudo apt-get install -qq /mnt/new.deb")
-	h.try("the daemons run the new program", h.eventually(newProgram+"\nsudo ciao list nodes -f '{{.state}} {{.version}}' | grep -Fx 'ready "+newerVersion+"'"))
+	h.try("the daemons run the new program", h.eventually(newProgram+"\nsudo ciao list nodes -f '{{.state}} {{.version}}' | grep -Fx 'ready "+version+"'"))
+	h.try("the package has man pages", "dpkg -L ciao | grep -x /usr/share/man/man1/ciao.1.gz")
 	h.verify("after the upgrade")
 	h.stillRun("the upgrade", before)
 

@@ -1,0 +1,6 @@
+package singlevm
+
+import "github.com/ciaocloud/ciao/internal/terminal"
+
+// Reference describes the commands for the manual.
+func Reference() terminal.Reference { return terminal.Describe(new(commands).app("")) }
