@@ -31,10 +31,11 @@ import (
 
 // Main runs the command line and returns the exit code.
 func Main(ctx context.Context, version string, local host.Commands, args []string, streams terminal.Streams) int {
-	s := &session{host: local}
-	app := s.app(version)
-	err := terminal.Execute(ctx, app, args, streams, s.hints())
-	terminal.Report(streams.Err, app.Name, err)
+	err := tree(func() (*session, *cli.App, terminal.Hints) {
+		s := &session{host: local}
+		return s, s.app(version), s.hints()
+	}).execute(ctx, args, streams)
+	terminal.Report(streams.Err, "ciao", err)
 	return terminal.ExitCode(err, exitCode)
 }
 
@@ -93,10 +94,11 @@ func (s *session) app(version string) *cli.App {
 	s.output.Aliases = intel.Fields
 	return &cli.App{
 		Name: "ciao", Version: version,
-		Usage: "Run VMs, containers and processes for many tenants, each on its own network",
-		UsageText: `  ciao login ann.pem                              # the file from your operator
-  ciao create instance busybox --instances 3 --wait
-  ciao list instances -f '{{.name}} {{join "," .addresses}}'`,
+		Usage: "Run Compose projects, containers and VMs on a cluster",
+		UsageText: `  ciao compose up --build   # deploy the project in this directory
+  ciao compose logs -f web
+  ciao login ann.pem        # use another cluster, with the file from its operator
+  ciao ps -a                # common commands of docker and kubectl work too`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "context", Destination: &s.config.Context, Action: terminal.NotEmpty("context"), Usage: "use this saved `CONTEXT` (" + client.EnvContext + ")"},
 			&cli.StringFlag{
@@ -110,25 +112,23 @@ func (s *session) app(version string) *cli.App {
 			&cli.BoolFlag{Name: "admin", Destination: &s.config.Admin, Usage: "be an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
 		},
 		Commands: slices.Concat(
+			[]*cli.Command{s.compose()},
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
-			together("Open the web UI in your browser, or a prompt for these commands", s.web(version), s.shellCommand(version)),
-			together("Create, change and delete instances, volumes, …; undo deletions", s.create(), s.update(), s.delete(), s.undelete()),
 			together("List and show resources; explain placement; print project files", s.list(), s.show(), s.explain(), s.source()),
-			together("Start, stop and restart instances, jobs and services", s.start(), s.stop(), s.restart()),
-			together("Apply manifests and Compose files; scale and roll back services", s.apply(), s.compose(), s.scale(), s.rollback()),
-			together("Show what needs attention, or usage; test notifications", s.status(), s.top(), s.test()),
-			together("Wait for instances; print the logs of instances, services, jobs", s.waitFor(), s.logs()),
+			together("Create, change and delete instances, volumes, …; undo deletions", s.create(), s.update(), s.delete(), s.undelete()),
+			together("Apply manifests; scale and roll back services", s.apply(), s.scale(), s.rollback()),
+			together("Run a command once; control instances, jobs and services", s.run(version), s.start(), s.stop(), s.restart(), s.waitFor()),
+			together("Show logs, what needs attention, or usage; test notifications", s.logs(), s.status(), s.top(), s.test()),
 			together("Reach into instances: commands, consoles, files and ports", s.exec(), s.console(), s.cp(), s.portForward()),
-			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
-			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
-			together("Move instances; drain nodes, return them to service (operator)", s.move(), s.evacuate(), s.uncordon(), s.restore()),
-			together("Make nodes controllers, or plain nodes again (operator)", s.promote(), s.demote()),
+			together("Attach and detach volumes and external IPs; back up data", s.attach(), s.detach(), s.backup()),
+			together("Open the web UI in your browser, or a prompt for these commands", s.web(version), s.shellCommand(version)),
 			together("Create, join or leave a cluster; pool machines without a centre",
 				s.host.Init(), s.host.Join(), s.host.Leave(), s.host.Edge(&s.output)),
-			together("Back up instances and volumes; back up and restore the store", s.backup(), s.store()),
-			together("Revoke certificates and nodes; replace the CA (operator)", s.revoke(), s.host.Rotate()),
-			together("Trace commands, and inspect traffic between the daemons", s.trace(), s.host.SSNTP(&s.output)),
-			[]*cli.Command{s.host.Simulate(), s.run(version)},
+			together("Move instances; drain nodes, and return them to service", s.move(), s.evacuate(), s.uncordon(), s.restore()),
+			together("Add and remove controllers; back up and restore their store", s.promote(), s.demote(), s.store()),
+			together("Add addresses to a pool, and remove them", s.add(), s.remove()),
+			together("Revoke certificates and nodes; replace the CA", s.revoke(), s.host.Rotate()),
+			together("Trace commands; inspect the daemons' traffic; benchmark them", s.trace(), s.host.SSNTP(&s.output), s.host.Simulate()),
 		),
 	}
 }

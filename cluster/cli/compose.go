@@ -32,7 +32,7 @@ func (s *session) compose() *cli.Command {
 	m := &composer{session: s}
 	f := &m.flags
 	return &cli.Command{
-		Name: "compose", Usage: "Run the services of Docker Compose files",
+		Name: "compose", Usage: "Run Docker Compose projects: up, ps, logs, exec, down, …",
 		UsageText: "  ciao compose up\n  ciao compose -p shop logs -f web",
 		Flags: []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "read this Compose `FILE`, or - for standard input; may be repeated"}, &f.Files),
@@ -42,11 +42,21 @@ func (s *session) compose() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "profile", Usage: "enable the services of this `PROFILE`; may be repeated"}, &f.Profiles),
 			&cli.StringFlag{Name: "ansi", Hidden: true}, &cli.StringFlag{Name: "progress", Hidden: true},
 		},
-		Subcommands: append([]*cli.Command{
+		Subcommands: []*cli.Command{
 			m.up(), m.watch(), m.rollBack(), m.down(), m.oneOff(), m.pull(), m.build(), m.composeConfig(),
 			m.ps(), m.ls(), m.logs(), m.exec(), m.stop(), m.start(), m.restart(), m.kill(), m.rm(), m.cp(), m.port(),
-		}, otherComposeVerbs()...),
+		},
 	}
+}
+
+// ignoredFlags accepts Docker Compose flags that request ciao's default behavior. Each argument is
+// a long name, optionally followed by a short one.
+func ignoredFlags(all ...string) (flags []cli.Flag) {
+	for _, names := range all {
+		words := strings.Fields(names)
+		flags = append(flags, &cli.BoolFlag{Name: words[0], Aliases: words[1:], Hidden: true})
+	}
+	return flags
 }
 
 // options adds the process's environment, input and working directory to the flags.

@@ -33,6 +33,11 @@ a container, those files keep their owners.`,
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r", "R"}, Hidden: true}, // as cp and scp need it
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			for n, arg := range args {
+				if name, path := splitRemote(arg, runtime.GOOS); name != "" {
+					args[n] = s.instanceFor(ctx, c, name) + ":" + path
+				}
+			}
 			if readsStored(args[0], args[1]) {
 				return copyStored(ctx, c, args, follow, streams)
 			}

@@ -51,7 +51,7 @@ func (s *session) exec() *cli.Command {
 			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &o.tty, Usage: "allocate a terminal; with -i, forward all keys including Ctrl-C"},
 		),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			return runCommand(ctx, c, args[0], args[1:], o, streams)
+			return runCommand(ctx, c, s.instanceFor(ctx, c, args[0]), args[1:], o, streams)
 		}),
 	}
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -19,4 +21,18 @@ type TestHost = testHost
 // Run is Main for tests.
 func Run(ctx context.Context, version string, args []string, streams terminal.Streams) int {
 	return Main(ctx, version, testHost{}, args, streams)
+}
+
+// EachCommand calls visit with each visible command, and with its name and those of its parents.
+func EachCommand(visit func(path string, command *cli.Command)) {
+	var walk func(prefix string, commands []*cli.Command)
+	walk = func(prefix string, commands []*cli.Command) {
+		for _, command := range commands {
+			if !command.Hidden {
+				visit(prefix+command.Name, command)
+				walk(prefix+command.Name+" ", command.Subcommands)
+			}
+		}
+	}
+	walk("", (&session{host: testHost{}}).app("test").Commands)
 }

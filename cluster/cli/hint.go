@@ -39,10 +39,15 @@ func hintNotFound(ctx context.Context, c *client.Client, n *noun, ref string, er
 	if failure != nil || problem.Kind == "" && slices.Contains(names, ref) {
 		return err // something else is missing, such as the tenant
 	}
+	return withNearest(err, ref, names, n.Singular())
+}
+
+// withNearest adds the names that look like ref to an error, or else the command that lists a kind.
+func withNearest(err error, ref string, names []string, kind string) error {
 	if near := terminal.Nearest(ref, names); len(near) > 0 {
 		return hinted{fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))}
 	}
-	return hinted{fmt.Errorf("%w; `ciao list %s` shows what there is", err, cluster.Plural(n.Singular()))}
+	return hinted{fmt.Errorf("%w; see `ciao list %s`", err, cluster.Plural(kind))}
 }
 
 // nounOf finds a noun by its singular, and returns nil if there is none.

@@ -17,7 +17,7 @@ func TestHint(t *testing.T) {
 	defer c.Close()
 	for name, test := range map[string]struct{ kind, missing, asked, want string }{
 		"another noun":                    {"image", "some of the imagez", "web", "; did you mean some of the images?"},
-		"nothing similar":                 {"ssh-key", "x", "web", "; `ciao list ssh-keys` shows what there is"},
+		"nothing similar":                 {"ssh-key", "x", "web", "; see `ciao list ssh-keys`"},
 		"a kind that is no noun":          {"stream", "x", "web", ""},
 		"an older controller":             {"", "", "some of the volumez", "; did you mean some of the volumes?"},
 		"it lacks something else instead": {"", "", "some of the volumes", ""},

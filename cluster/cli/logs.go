@@ -41,7 +41,7 @@ that start later or restart are included. Write service/NAME or job/NAME if a na
 			&cli.BoolFlag{Name: "all", Destination: &all, Usage: "print the logs of the whole tenant"},
 			&cli.BoolFlag{Name: "requests", Destination: &requests, Usage: "print the newest HTTP requests of a service's routes instead"}),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			names := unique(args)
+			names := s.logNames(ctx, c, unique(args), all, logs.Previous)
 			logs.Previous = logs.Previous || all || slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "project/") })
 			switch {
 			case !all && len(names) == 0:
@@ -58,6 +58,25 @@ that start later or restart are included. Write service/NAME or job/NAME if a na
 			return endOfLogs(logs.Logs, printLogs(ctx, c, names, logs.Options, streams))
 		}),
 	}
+}
+
+// logNames resolves the arguments of logs. In the directory of a Compose project, none stands for
+// all its services.
+func (s *session) logNames(ctx context.Context, c *client.Client, args []string, all, previous bool) []string {
+	if len(args) == 0 && !all {
+		if p := s.localProject(ctx, c); p != nil {
+			return namesOf(p.Services, func(s api.Service) string { return "service/" + s.Name })
+		}
+	}
+	return namesOf(args, func(name string) string {
+		resolved := targets{jobs: true}.resolve(ctx, s, c, name)
+		if previous && resolved != name {
+			if kept, _, _ := namedLogs(name)(ctx, c); len(kept) > 0 { // of a deleted instance with this name
+				return name
+			}
+		}
+		return resolved
+	})
 }
 
 // logRequest has the flags that `ciao logs` and `ciao compose logs` share.

@@ -43,7 +43,7 @@ but the program must listen on the instance's address, not only on localhost.`,
 			if err != nil {
 				return err
 			}
-			f, err := newForwarder(ctx, c, args[0], streams)
+			f, err := newForwarder(ctx, c, targets{}.resolve(ctx, s, c, args[0]), streams)
 			if err != nil {
 				return err
 			}

@@ -32,7 +32,7 @@ func TestWrongUse(t *testing.T) {
 		{"stop instance", "INSTANCE is missing"},
 		{"list instances", client.EnvController},
 		{"list instances --controller x", client.EnvClientCert},
-		{"run frobnicator", "ciao run has no command"},
+		{"run launchre", "ciao run has no command"},
 	} {
 		t.Run(test.args, func(t *testing.T) { refuses(t, 2, strings.Fields(test.args), test.says) })
 	}
@@ -97,9 +97,9 @@ func TestMisspeltNames(t *testing.T) {
 		{"update quota geren instances 1", "did you mean green?"},
 		{"update tenant gren --name x", "did you mean green?"},
 		{"delete tenant gren", "did you mean green?"},
-		{"show instance nothing-like-it", "`ciao list instances` shows what there is"},
-		{"show cnci nothing-like-it", "`ciao list cncis` shows what there is"},
-		{"show node nothing-like-it", "`ciao list nodes` shows what there is"},
+		{"show instance nothing-like-it", "see `ciao list instances`"},
+		{"show cnci nothing-like-it", "see `ciao list cncis`"},
+		{"show node nothing-like-it", "see `ciao list nodes`"},
 		{"delete instance .", "not a name"},
 		{"show workload ..", "not a name"},
 		{"list instances --tenant nobody", `tenant "nobody": not found`},

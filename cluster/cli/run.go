@@ -29,6 +29,8 @@ func (s *session) run(version string) *cli.Command {
 		&cli.Int64Flag{Name: "memory-mib", Destination: &request.MemoryMiB, Usage: "memory in `MIB`; the workload's by default, or 128"},
 		&cli.StringFlag{Name: "project", Destination: &request.Project, Usage: "run in the subnet of this `PROJECT`'s services"},
 		&cli.DurationFlag{Name: "timeout", Destination: &timeout, Usage: "stop the command after this `TIME`"},
+		&cli.BoolFlag{Name: "stdin", Aliases: []string{"i"}, Destination: &request.OneOff.Input, Usage: "with --image: forward standard input"},
+		&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &request.OneOff.TTY, Usage: "with --image: allocate a terminal"},
 	})
 	daemons, daemonFlags := s.host.DaemonCommands(version)
 	for _, daemon := range daemons {
@@ -44,7 +46,12 @@ func (s *session) run(version string) *cli.Command {
 		if request.Environment, err = environment.read(ctx); err != nil {
 			return err
 		}
-		return runOnce(ctx, c, request, streams)
+		if !request.OneOff.Input && !request.OneOff.TTY {
+			return runOnce(ctx, c, request, streams)
+		}
+		request.Recipe = &api.CreateWorkload{Name: "run", Kind: cluster.KindContainer, Image: request.Image, StopGrace: "3s"}
+		request.Image, request.OneOff.Attach = "", true
+		return runAttached(ctx, c, request, streams)
 	})
 	return &cli.Command{
 		Name: "run", ArgsUsage: "-- [COMMAND…]", Usage: "Run a command once in the cluster, or a daemon on this machine",
@@ -55,6 +62,9 @@ func (s *session) run(version string) *cli.Command {
 		Action: func(run *cli.Context) error {
 			if (request.Image == "") == (request.Workload == "") {
 				return terminal.Usage("give either --image or --workload: ciao run --image IMAGE -- COMMAND")
+			}
+			if request.Workload != "" && (request.OneOff.Input || request.OneOff.TTY) {
+				return terminal.Usage("-i and -t need --image; for a workload, create an instance and use `ciao exec -it INSTANCE sh`")
 			}
 			return execute(run)
 		},

@@ -15,7 +15,7 @@ func warnOfInput(streams terminal.Streams) bool {
 		return false
 	}
 	fmt.Fprintln(streams.Err, "ciao: warning: `ciao run` does not pass standard input to the command; "+
-		"use `ciao exec -i INSTANCE -- COMMAND` for that, or add </dev/null to silence this warning")
+		"use -i with --image, or `ciao exec -i INSTANCE -- COMMAND`, or add </dev/null to silence this warning")
 	return true
 }
 

@@ -18,8 +18,12 @@ type serviceWait waitFlags
 func (w *serviceWait) flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "wait", Destination: &w.wait, Usage: "show progress until it is done; fail if it fails"},
-		&cli.DurationFlag{Name: "timeout", Destination: &w.timeout, DefaultText: "while it advances", Usage: "longest `TIME` to wait"},
+		w.limit(),
 	}
+}
+
+func (w *serviceWait) limit() cli.Flag {
+	return &cli.DurationFlag{Name: "timeout", Destination: &w.timeout, DefaultText: "while it advances", Usage: "longest `TIME` to wait"}
 }
 
 // until waits if that was asked for, and prints progress to log.

@@ -37,7 +37,7 @@ func TestSeveralNames(t *testing.T) {
 	works(t, "delete", "volume", "one", "two", "one")
 	works(t, "delete", "workload", "other")
 	refuses(t, 2, []string{"create", "volume", "big", "--size", "1,5GiB"}, "1.5GiB")
-	refuses(t, 3, []string{"create", "instance", "busybox", "--volume", "busybax:/data"}, `volume "busybax"`, "`ciao list volumes` shows what there is")
+	refuses(t, 3, []string{"create", "instance", "busybox", "--volume", "busybax:/data"}, `volume "busybax"`, "see `ciao list volumes`")
 }
 
 func TestLogsOfSeveral(t *testing.T) {

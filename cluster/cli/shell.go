@@ -86,8 +86,11 @@ func (sh *shell) run(ctx context.Context, command cmdline.Command, in io.Reader)
 	if streams.In = in; command.HasInput {
 		streams.In = strings.NewReader(command.Input)
 	}
-	app, hints := sh.app()
-	err := terminal.Execute(ctx, app, withoutProgram(command.Words), streams, hints)
+	err := tree(func() (*session, *cli.App, terminal.Hints) {
+		s := &session{host: sh.host, shell: sh}
+		app, hints := sh.appOf(s)
+		return s, app, hints
+	}).execute(ctx, withoutProgram(command.Words), streams)
 	sh.connections.CloseAfter(err)
 	return err
 }

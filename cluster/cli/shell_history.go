@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/cmdline"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
@@ -52,7 +53,7 @@ func (sh *shell) record(history *lineedit.History, command cmdline.Command) {
 	}
 	app, _ := sh.app()
 	flag, _, _ := strings.Cut(words[0], "=")
-	if known := app.Command(words[0]); known != nil && !known.Hidden || words[0] == "help" || isFlag.MatchString(flag) {
+	if known := app.Command(words[0]); known != nil && !known.Hidden || known == nil && othertools.Knows(words[0]) || words[0] == "help" || isFlag.MatchString(flag) {
 		sh.warnOfHistory(history.Save(line))
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
@@ -69,13 +70,13 @@ func isFile(arg string) bool {
 }
 
 // beginsWithNoun keeps `stop volume db` and `stop instnace db` from stopping the instance db, and
-// leaves `get nodes` to the hints.
+// leaves `get nodes` to package othertools.
 func beginsWithNoun(args []string) bool {
 	if len(args) > 1 && !strings.HasPrefix(args[1], "-") {
 		misspelt := len(terminal.Nearest(args[0], []string{"instance"})) > 0 && !strings.ContainsAny(args[0], "-0123456789")
-		return misspelt || otherTools().Resource(args[0]) != ""
+		return misspelt || othertools.Kind(args[0]) != ""
 	}
-	return len(args) > 0 && strings.HasSuffix(args[0], "s") && otherTools().Resource(args[0]) != ""
+	return len(args) > 0 && strings.HasSuffix(args[0], "s") && othertools.Kind(args[0]) != ""
 }
 
 var startedColumns = terminal.Columns("name, state, ports, id, reason", nouns.Instances.Values)

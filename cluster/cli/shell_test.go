@@ -52,7 +52,7 @@ func TestShellScripts(t *testing.T) {
 		{"stop", "", 2, "INSTANCE is missing"},
 		{"stop volume web", "", 2, "no command"},
 		{"stop instnace web", "", 2, "did you mean instance?"},
-		{"get nodes", "", 2, "list nodes"},
+		{"get pods -o name", "web\n", 0, "note: running `ciao list instances"},
 		{"list volums", "", 2, "did you mean volumes?"},
 		{"start missing.json", "", 3, "missing.json"},
 	} {

@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 )
 
@@ -63,6 +67,78 @@ func (t targets) find(ctx context.Context, c *client.Client, ref string) (found 
 		missing = cmp.Or(missing, err)
 	}
 	return found, instances.hint(ctx, c, name, missing)
+}
+
+// resolve accepts two more ways to name a target: kubectl's pod/NAME and deployment/NAME, and the
+// name of a service in the Compose file of the working directory, unless a target has that name.
+// It returns what [targets.find] takes.
+func (t targets) resolve(ctx context.Context, s *session, c *client.Client, ref string) string {
+	kind, name := othertools.SplitKind(ref)
+	if kind != "" {
+		ref = kind + "/" + name
+	}
+	if kind != "" && kind != "service" {
+		return ref
+	}
+	if _, err := s.localIdentity(ctx); err != nil {
+		return ref
+	}
+	if _, err := t.find(ctx, c, ref); errors.Is(err, cluster.ErrNotFound) {
+		if service, found := s.localService(ctx, c, name); found {
+			return "service/" + service.Name
+		}
+	}
+	return ref
+}
+
+// instanceFor is [targets.resolve] for commands that need one instance. Of a service, it takes the
+// first that runs.
+func (s *session) instanceFor(ctx context.Context, c *client.Client, ref string) string {
+	kind, name := othertools.SplitKind(targets{}.resolve(ctx, s, c, ref))
+	switch kind {
+	case "instance":
+		return name
+	case "service":
+		members, err := findInstances(ctx, c, client.InstanceFilter{Service: name}, client.Query{})
+		if err != nil || len(members) == 0 {
+			return name // the command reports what is wrong with the service
+		}
+		return members[max(0, slices.IndexFunc(members, func(i api.Instance) bool { return i.State == cluster.Active }))].ID
+	}
+	return ref
+}
+
+// localIdentity identifies the Compose project of the working directory.
+func (s *session) localIdentity(ctx context.Context) (id compose.Identity, err error) {
+	options := compose.Options{Environ: s.host.Environ(), Stdin: strings.NewReader("")}
+	if options.WorkingDir, err = s.host.Getwd(); err != nil {
+		return id, err
+	}
+	return interruptible(ctx, func() (compose.Identity, error) { return compose.Identify(ctx, options) })
+}
+
+// localProject returns the Compose project of the working directory, or nil if there is none or it
+// cannot be read.
+func (s *session) localProject(ctx context.Context, c *client.Client) *project.Project {
+	id, err := s.localIdentity(ctx)
+	if err != nil {
+		return nil
+	}
+	p, err := (&composer{session: s}).find(ctx, c, id, io.Discard)
+	if err != nil || p.CheckDirectory() != nil {
+		return nil
+	}
+	return p
+}
+
+// localService finds a service of the local project by its name in the Compose file.
+func (s *session) localService(ctx context.Context, c *client.Client, name string) (service api.Service, found bool) {
+	if p := s.localProject(ctx, c); p != nil {
+		if selected, err := p.Select([]string{name}); err == nil {
+			return selected[0], true
+		}
+	}
+	return service, false
 }
 
 func pointerTo[T any](result T, err error) (*T, error) {

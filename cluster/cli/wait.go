@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -29,7 +30,7 @@ func (s *session) waitFor() *cli.Command {
 		&cli.StringFlag{Name: "for", Value: "active", Destination: &goal, Usage: "`STATE`: " + strings.Join(goalNames(), ", ")},
 		wait.limit(5*time.Minute, "longest `TIME` to wait"),
 	}
-	return s.each("wait", "Wait until instances are ready, stopped, deleted or finished", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	command := s.each("wait", "Wait until instances are ready, stopped, deleted or finished", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		reached, known := goals[goal]
 		if !known {
 			return terminal.Usage("--for %q: it is %s", goal, strings.Join(goalNames(), ", "))
@@ -47,6 +48,21 @@ func (s *session) waitFor() *cli.Command {
 		}
 		return s.changed(streams, waited, problem)
 	})
+	command.Usage, command.Subcommands = "Wait for instances, or for the updates of services", append(command.Subcommands, s.waitForService())
+	return command
+}
+
+func (s *session) waitForService() *cli.Command {
+	wait := serviceWait{wait: true}
+	command := services.withNames(s, "wait", "Wait until the updates of services are complete", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+		waited, err := found(ctx, c, services, args, nouns.Services.Get)
+		if err != nil {
+			return err
+		}
+		return s.changedServices(ctx, c, streams, wait, waited, rolledOut)
+	}))
+	command.Flags = []cli.Flag{wait.limit()}
+	return s.output.For(command)
 }
 
 // waitFlags are the flags of commands that can wait for what they asked for.

@@ -62,9 +62,6 @@ func (l *line) arguments() ([]string, error) {
 		return slices.Concat(l.words, []string{"--"}, l.behind), l.count(l.behind, []argument{{name: "COMMAND", several: true}})
 	}
 	all := slices.Concat(l.words, l.behind)
-	if err := l.surplus(all); err != nil {
-		return nil, err
-	}
 	return all, l.count(all, argumentsOf(l.command().ArgsUsage))
 }
 

@@ -22,7 +22,20 @@ func helpCommand() *cli.Command {
 type page struct {
 	Title, Examples, Usage, Description string
 	Aliases                             []string
-	Commands, Flags, Shared             []entry // Shared are flags of the commands above, too
+	Sections                            []section
+	Flags, Shared                       []entry // Shared are flags of the commands above, too
+}
+
+// Section is a heading in a program's help, and the names of the commands under it.
+type Section struct {
+	Heading  string
+	Commands []string
+}
+
+// section is a Section as the template sees it.
+type section struct {
+	Heading  string
+	Commands []entry
 }
 
 // entry is a command or a flag, and what it does.
@@ -32,7 +45,7 @@ func (p *program) help(l *line) error {
 	command := l.command()
 	about := page{
 		Title: command.Usage, Examples: command.UsageText, Usage: l.usage(), Description: command.Description, Aliases: command.Aliases,
-		Commands: commandEntries(command.VisibleCommands()),
+		Sections: l.sections(),
 	}
 	own := []cli.Flag{helpFlag}
 	if len(l.path) == 1 {
@@ -47,6 +60,26 @@ func (p *program) help(l *line) error {
 	table := tabwriter.NewWriter(p.app.Writer, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, text)
 	return table.Flush()
+}
+
+// sections groups the subcommands. Those that no section of the hints lists come first.
+func (l *line) sections() (sections []section) {
+	rest := l.command().VisibleCommands()
+	if len(l.path) == 1 {
+		for _, s := range l.program.hints.Sections {
+			var listed, others []*cli.Command
+			for _, command := range rest {
+				if slices.Contains(s.Commands, command.Name) {
+					listed = append(listed, command)
+				} else {
+					others = append(others, command)
+				}
+			}
+			sections, rest = append(sections, section{s.Heading, commandEntries(listed)}), others
+		}
+	}
+	sections = slices.Insert(sections, 0, section{"Commands", commandEntries(rest)})
+	return slices.DeleteFunc(sections, func(s section) bool { return len(s.Commands) == 0 })
 }
 
 // inherited returns the visible flags that the command takes from its parents. A parent with an

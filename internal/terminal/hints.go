@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+	"github.com/xrash/smetrics"
 )
 
 // Hints help people while they type.
@@ -13,12 +14,14 @@ type Hints struct {
 	// Values complete the values of flags, by the flag's long name.
 	Values map[string]cli.BashCompleteFunc
 	// Command returns the command line that does here what the words mean in other tools, without
-	// the program's name; empty is none. Where it is not sure, a command that is called nearly as
-	// what was typed is proposed first.
-	Command func(words []string) (use string, sure bool)
+	// the program's name; empty is none.
+	Command func(words []string) string
 	// Flags are flags of other tools and what to use here, all with their hyphens. A key such as
-	// "exec -w" is for that command alone, and goes first.
+	// "compose run -v" is for that command alone, and goes first. A text that begins with a flag is
+	// shown only for commands that have this flag.
 	Flags map[string]string
+	// Sections list some of the program's commands under headings of their own in its help.
+	Sections []Section
 	// Selectors are the long names of the flags that select what a command acts on. All commands
 	// refuse an empty value for them, which would select everything or a default.
 	Selectors []string
@@ -40,7 +43,7 @@ var destroying = []string{"delete", "remove", "revoke", "quit", "cleanup", "evac
 // unknownFlag names what was meant, if that can be told.
 func (l *line) unknownFlag(name string) error {
 	hint := ""
-	if use := cmp.Or(l.program.hints.Flags[l.command().Name+" "+name], l.program.hints.Flags[name]); use != "" {
+	if use := l.flagHint(name); use != "" {
 		hint = "; use " + use
 	} else if near := l.nearFlags(name); len(near) > 0 {
 		hint = "; did you mean " + strings.Join(near, " or ") + "?"
@@ -48,19 +51,29 @@ func (l *line) unknownFlag(name string) error {
 	return Usage("unknown flag: %s%s; `%s --help` shows the flags", name, hint, l.name())
 }
 
+// flagHint returns the entry of Hints.Flags for a flag, unless this command cannot follow it.
+func (l *line) flagHint(name string) string {
+	_, command, _ := strings.Cut(l.name(), " ")
+	use := cmp.Or(l.program.hints.Flags[command+" "+name], l.program.hints.Flags[name])
+	flag, _, _ := strings.Cut(strings.Replace(use, ",", " ", 1), " ")
+	usable := &cli.Command{Flags: slices.Concat(l.inherited(), l.command().Flags)}
+	if strings.HasPrefix(flag, "-") && flagOf(usable, flag) == nil && below(l.command(), flag) == nil {
+		return ""
+	}
+	return use
+}
+
 func (l *line) nearFlags(name string) (near []string) {
 	if !strings.HasPrefix(name, "--") {
 		return nil
 	}
 	var names []string
-	for _, command := range l.path {
-		for _, flag := range visible(command.Flags) {
-			if long := flag.Names()[0]; !slices.Contains(destroying, long) {
-				names = append(names, long)
-			}
+	for _, flag := range slices.Concat(l.inherited(), visible(l.command().Flags)) {
+		if long := flag.Names()[0]; !slices.Contains(destroying, long) {
+			names = append(names, long)
 		}
 	}
-	for _, long := range Nearest(strings.TrimPrefix(name, "--"), names) {
+	for _, long := range Misspelt(strings.TrimPrefix(name, "--"), names) {
 		near = append(near, "--"+long)
 	}
 	return near
@@ -75,16 +88,15 @@ func (l *line) unknown(words []string) error {
 			names = append(names, below.Names()...)
 		}
 	}
-	near := l.once(Nearest(words[0], names))
+	near := l.once(Misspelt(words[0], names))
 	said := append(strings.Fields(l.name())[1:], words...)
 	if at := slices.IndexFunc(said, func(word string) bool { return strings.HasPrefix(word, "-") }); at >= 0 {
 		said = said[:at]
 	}
-	switch use, sure := l.program.meant(said); {
+	switch use := l.program.meant(said); {
 	case l.runsOrDescends() && len(near) == 0 && slices.ContainsFunc(l.flags, func(g given) bool { return flagOf(l.command(), g.name) != nil }):
 		hint = "put -- before the command that it should run"
-	case use == "" && sure: // it is no slip
-	case use != "" && (sure || len(near) == 0):
+	case use != "":
 		hint = "use `" + l.program.app.Name + " " + use + "`"
 	case len(near) > 0:
 		hint = "did you mean " + strings.Join(near, " or ") + "?"
@@ -92,16 +104,22 @@ func (l *line) unknown(words []string) error {
 	return Usage("%s has no command %q; %s", l.name(), words[0], hint)
 }
 
-// surplus returns the error for arguments of a top-level command that takes none, if other tools
-// give them a meaning.
-func (l *line) surplus(words []string) error {
-	if len(l.path) != 2 || l.command().ArgsUsage != "" || len(words) == 0 {
+// Misspelt returns the commands or flags of which word may be a misspelling or the beginning. It is
+// stricter than [Nearest], because a word that merely looks alike, such as --port for --sort,
+// usually means something else.
+func Misspelt(word string, names []string) []string {
+	lower := strings.ToLower(word)
+	if lower == "" {
 		return nil
 	}
-	if use, sure := l.program.meant(append([]string{l.command().Name}, words...)); use != "" && sure {
-		return Usage("%s takes no arguments; use `%s %s`", l.name(), l.program.app.Name, use)
+	limit := 2 // letters added and left out, so a wrong letter or a swapped pair counts twice
+	if len(lower) > 7 {
+		limit = 3
 	}
-	return nil
+	return Nearest(word, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		name = strings.ToLower(name)
+		return !strings.HasPrefix(name, lower) && (name[0] != lower[0] || smetrics.WagnerFischer(lower, name, 1, 1, 2) > limit)
+	}))
 }
 
 // once leaves one name of each command.
@@ -117,11 +135,11 @@ func (l *line) once(names []string) (left []string) {
 }
 
 // meant is what Hints.Command says, if there is such a command.
-func (p *program) meant(words []string) (use string, sure bool) {
+func (p *program) meant(words []string) string {
 	if p.hints.Command == nil || len(words) == 0 {
-		return "", false
+		return ""
 	}
-	use, sure = p.hints.Command(words)
+	use := p.hints.Command(words)
 	command := p.root
 	for _, word := range strings.Fields(use) {
 		below := command.Command(word)
@@ -131,17 +149,17 @@ func (p *program) meant(words []string) (use string, sure bool) {
 		command = below
 	}
 	if command == p.root || isGroup(command) {
-		return "", sure
+		return ""
 	}
-	return use, sure
+	return use
 }
 
 // Others makes a Hints.Command of what other tools call commands.
-func Others(names map[string]string) func(words []string) (use string, sure bool) {
-	return func(words []string) (use string, sure bool) {
+func Others(names map[string]string) func(words []string) string {
+	return func(words []string) string {
 		if name := names[words[0]]; name != "" {
-			return strings.Join(append([]string{name}, words[1:]...), " "), true
+			return strings.Join(append([]string{name}, words[1:]...), " ")
 		}
-		return "", false
+		return ""
 	}
 }

@@ -152,25 +152,27 @@ func TestSkipFlagParsing(t *testing.T) {
 
 func TestWrongLines(t *testing.T) {
 	hints := Hints{
-		Command: func(words []string) (string, bool) {
+		Command: func(words []string) string {
 			switch {
 			case words[0] == "ps" || slices.Equal(words, []string{"list", "pods"}):
-				return "list nodes", true
-			case words[0] == "edti":
-				return "list moons", true
-			case words[0] == "list":
-				return "logs " + words[1], false
+				return "list nodes"
+			case words[0] == "planets":
+				return "list moons"
 			}
-			return "", false
+			return ""
 		},
-		Flags: map[string]string{"--namespace": "--tenant", "-n": "--tenant"},
+		Flags: map[string]string{"--namespace": "--tenant", "-n": "--tenant", "--selector": "--label", "list nodes --last": "--tail"},
 	}
 	for typed, want := range map[string]string{
 		"ps -a":                      `tool has no command "ps"; use ` + "`tool list nodes`",
 		"list pods -w":               `tool list has no command "pods"; use ` + "`tool list nodes`",
-		"list web":                   "use `tool logs web`",
+		"list nodes --selector a":    "unknown flag: --selector; use --label;",
+		"exec --selector a":          "unknown flag: --selector; `tool exec",
+		"list nodes --last 1":        "use --tail;",
+		"list nodes --mail 1":        "unknown flag: --mail; `tool list",
+		"edti":                       "did you mean edit?",
 		"list -- nodes":              `tool list has no command "nodes"`,
-		"edti":                       "`tool --help` lists the choices",
+		"planets":                    "`tool --help` lists the choices",
 		"exit":                       "did you mean edit?",
 		"quti":                       "`tool --help` lists the choices",
 		"help nosuch":                `tool has no command "nosuch"`,
@@ -195,6 +197,15 @@ func TestWrongLines(t *testing.T) {
 		if code != ExitUsage || out != "" || !strings.Contains(problems, want) || strings.Count(problems, "\n") != 1 {
 			t.Errorf("%s: code %d, output %q, it says %s\nwant %s", typed, code, out, problems, want)
 		}
+	}
+}
+
+func TestHelpSections(t *testing.T) {
+	hints := Hints{Sections: []Section{{"For experts", []string{"exec"}}, {"Hidden", []string{"secret"}}}}
+	_, out, _ := runTool(t, hints, "help")
+	general, rest, _ := strings.Cut(out, "\nFor experts:\n")
+	if !strings.Contains(general, "\n  list ") || strings.Contains(general, "exec") || !strings.HasPrefix(rest, "  exec") || strings.Contains(out, "Hidden") {
+		t.Errorf("the help is:\n%s", out)
 	}
 }
 

@@ -28,6 +28,16 @@ func Execute(ctx context.Context, app *cli.App, args []string, streams Streams, 
 	return prepare(app, hints).run(ctx, args)
 }
 
+// Check returns the error of a command line that names an unknown command or flag, or has the wrong
+// number of arguments. It does not run the command. It uses up the app, as [Execute] does.
+func Check(ctx context.Context, app *cli.App, args []string, hints Hints) error {
+	l, err := prepare(app, hints).read(ctx, args)
+	if err == nil && !l.has(versionFlag) && !l.wantsHelp() {
+		_, err = l.arguments()
+	}
+	return err
+}
+
 // Report prints the error of a program, unless it is nil or silent.
 func Report(w io.Writer, program string, err error) {
 	if _, silent := errors.AsType[silentError](err); err != nil && !silent {
@@ -114,7 +124,7 @@ func (p *program) run(ctx context.Context, args []string) error {
 	case l.has(versionFlag):
 		_, err = fmt.Fprintf(p.app.Writer, "%s version %s\n", p.app.Name, p.app.Version)
 		return err
-	case l.has(helpFlag) || (isGroup(l.command()) || l.runsOrDescends() && len(l.flags) == 0) && len(l.behind) == 0:
+	case l.wantsHelp():
 		return p.help(l)
 	}
 	words, err := l.arguments()
@@ -131,6 +141,11 @@ func (p *program) run(ctx context.Context, args []string) error {
 		fmt.Fprintf(p.app.ErrWriter, "%s: warning: %s is given more than once; the last value counts\n", p.app.Name, name)
 	}
 	return p.app.RunContext(ctx, append(l.ordered(), words...))
+}
+
+// wantsHelp reports whether the line has --help, or ends where a subcommand should follow.
+func (l *line) wantsHelp() bool {
+	return l.has(helpFlag) || (isGroup(l.command()) || l.runsOrDescends() && len(l.flags) == 0) && len(l.behind) == 0
 }
 
 // isGroup says whether a command does nothing but hold others.

@@ -107,7 +107,7 @@
 
   elasticlunr.Index.prototype.search = function (/** @type {string} */ query) {
     const shown = new Map();
-    const results = matches(this, query).filter(({ page }) => {
+    const results = matches(this, query.replace(/\broll(ing|ed)? back\b/gi, "rollback")).filter(({ page }) => {
       shown.set(page, (shown.get(page) ?? 0) + 1);
       return shown.get(page) <= sectionsPerPage;
     });

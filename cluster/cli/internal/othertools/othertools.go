@@ -1,153 +1,193 @@
-// Package othertools finds the ciao command for a command line of Docker, Kubernetes, Nomad,
-// Incus, Proxmox or virsh.
+// Package othertools translates command lines of Docker, Docker Compose, kubectl and similar tools
+// into those of ciao. One table, [Habits], says which of them run and which are only suggested.
 package othertools
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// otherCommands name no resource in other tools. What follows them is appended to our command,
-// unless that is complete: then it has words in capitals.
-var otherCommands = map[string]string{
-	"ps": "list instances", "events": "list events", "info": "list nodes", "cluster-info": "list nodes",
-	"rmi": "delete image", "stats": "top", "load": "create image", "import": "create image", "upload": "create image",
-	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
-	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "copy": "cp", "scp": "cp", "forward": "port-forward", "tunnel": "port-forward",
-	"drain": "evacuate", "cordon": "evacuate", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply",
-	"client": "shell --controller HOST:PORT", "repl": "shell", "list-nodes": "list nodes",
-	"ui": "web", "dashboard": "web", "webui": "web", "gui": "web",
+// A Habit is a command of another tool, and what ciao does about it.
+type Habit struct {
+	// Typed lists the phrases that match, separated by commas. The words of a phrase are:
+	//
+	//	ps, ls|list    one of these words; the last one matched is VERB
+	//	KIND           a kind of resource, such as pods, or the first half of pod/web
+	//	(service)      the same for this kind only; [service] is optional
+	//	NAME, NAME…    any word, or one or more; so are other words in capitals
+	//	@instance…     NAME…, if those exist as this kind; see [Thing]
+	//	NAME=COUNT     a word with an equals sign
+	//	-f|--file=FILE a required flag
+	//	ARG…           the rest of the line, unparsed
+	//	COMMAND…       what follows --, if anything
+	Typed string
+	// Use is ciao's command, or several joined by &&. Its words in capitals are replaced by what
+	// was typed, and KINDS by the plural of KIND. Any others are left for the user to fill in.
+	Use string
+	// Default is a flag that is added to Use, unless a typed flag overrides it.
+	Default string
+	// Flags are the flags that it accepts, besides those that select the cluster and the tenant.
+	Flags []Flag
+	// Why explains why Use is only suggested. Without Use, it is the whole answer.
+	Why string
 }
 
-// contextCommands map kubectl's spellings, and VERB NOUN, to the subcommands of `ciao context`.
-var contextCommands = map[string]string{
-	"list contexts": "list", "get contexts": "list", "config get-contexts": "list", "config current-context": "list",
-	"use context": "use", "config use-context": "use",
+// Habits returns the table. The first habit that matches a line applies.
+func Habits() []Habit {
+	return slices.Concat(composeHabits(), runHabits(), serviceHabits(), dockerHabits(), kubectlHabits(), resourceHabits(), otherHabits())
 }
 
-// otherVerbs are verbs of other tools, and those of ours that other tools put behind the resource.
-var otherVerbs = map[string]string{
-	"get": "list", "ls": "list", "list": "list", "describe": "show", "inspect": "show", "info": "show", "status": "show", "show": "show",
-	"create": "create", "new": "create", "add": "create", "launch": "create", "run": "create", "rm": "delete", "delete": "delete", "remove": "delete", "destroy": "delete",
-	"start": "start", "boot": "start", "resume": "start", "unpause": "start", "pause": "stop", "suspend": "stop", "stop": "stop", "kill": "stop", "halt": "stop", "poweroff": "stop", "shutdown": "stop",
-	"restart": "restart", "reboot": "restart", "rollout": "restart", "edit": "update", "set": "update", "rename": "update", "update": "update",
-	"attach": "attach", "detach": "detach", "wait": "wait", "trace": "trace", "explain": "explain", "why": "explain",
+// A Thing is something that a name can refer to.
+type Thing struct {
+	// Kind is instance, service, job, volume or image. Three more need no cluster: declared is a
+	// service in the Compose files of the working directory, file a Compose file, and path any
+	// file. In a phrase, @compose matches the services that have a Local name.
+	Kind string
+	Name string
+	// Local is a Compose service's name in its file. Project is its project, unless that is the one
+	// in the working directory.
+	Local, Project string
 }
 
-// otherResources are words of other tools for our things, all without an s at their end.
-var otherResources = map[string]string{
-	"pod": "instance", "po": "instance", "container": "instance", "vm": "instance", "machine": "instance", "server": "instance", "alloc": "instance", "proces": "instance", "processe": "instance",
-	"deployment": "service", "cronjob": "job", "template": "workload", "flavor": "workload", "svc": "service",
-	"disk": "volume", "pvc": "volume", "pv": "volume", "no": "node", "host": "node", "namespace": "tenant", "ns": "tenant",
-	"key": "ssh-key", "keypair": "ssh-key", "ip": "external-ip", "floating-ip": "external-ip", "network": "cnci", "quota": "quota", "event": "event",
-}
+func (t Thing) is(kind string) bool { return t.Kind == kind || kind == "compose" && t.Local != "" }
 
 // Dictionary translates into the commands of ciao.
 type Dictionary struct {
-	IsNoun func(singular string) bool // reports whether ciao has a noun
+	Root *cli.Command // has ciao's commands as its subcommands
+	// Find returns the things of these kinds that have a name. flags select the cluster and tenant.
+	Find func(flags []string, name string, kinds []string) ([]Thing, error)
+	// Check returns the error of a line that ciao's parser rejects.
+	Check func(args []string) error
 }
 
-// Resource is the resource that a word means, in the singular; empty is none.
-func (d Dictionary) Resource(word string) string {
-	word = nouns.Singular(strings.ToLower(word))
-	if d.IsNoun(word) {
-		return word
+// Translate returns the command lines to run for one that ciao's parser has rejected. The error is
+// a suggestion or a refusal. Both are nil if the line is not a known habit.
+func (d Dictionary) Translate(args []string) ([][]string, error) {
+	matches := d.matches(args)
+	var missing error
+	for len(matches) > 0 {
+		first := matches[0]
+		if first.kind == "" {
+			return d.answer(first)
+		}
+		var rivals []*match
+		matches = slices.DeleteFunc(matches, func(m *match) bool {
+			if first.rivals(m) {
+				rivals = append(rivals, m)
+			}
+			return first.rivals(m)
+		})
+		things, err := d.find(rivals)
+		if err == nil {
+			return d.choose(rivals, things)
+		}
+		if !first.misspelt { // the parser's "did you mean" is the better answer
+			missing = cmp.Or(missing, err)
+		}
 	}
-	return otherResources[word]
+	return nil, missing
 }
 
-// Meant is the command line that does what the words of another tool ask for, empty if none is
-// known. It is sure where the words are known, also that we have no such command, and not where a
-// name may be a slip in the resource: `stop web` means the instance, `stop instnace` does not.
-func (d Dictionary) Meant(words []string) (use string, sure bool) {
-	first, rest := words[0], words[1:]
-	if len(rest) > 0 && contextCommands[first+" "+rest[0]] != "" {
-		return strings.Join(append([]string{"context", contextCommands[first+" "+rest[0]]}, rest[1:]...), " "), true
-	}
-	if len(rest) == 1 && strings.ContainsAny(rest[0], `./\`) { // a file
-		if use := map[string]string{"start": "apply -f ", "shell": "shell < "}[first]; use != "" {
-			return use + terminal.Quote(rest[0]), true
-		}
-	}
-	if first == "migrate" || first == "mv" || first == "relocate" {
-		return meantByMigrate(rest), true
-	}
-	if resource := d.Resource(first); resource != "" { // docker volume rm data; virsh pools
-		if len(rest) == 0 {
-			return sentence("list", resource, nil), true
-		}
-		if verb := otherVerbs[rest[0]]; verb != "" {
-			return sentence(verb, resource, rest[1:]), true
-		}
-	}
-	if first == "run" && len(rest) > 0 {
-		return d.meantByRun(rest)
-	}
-	verb := otherVerbs[first]
-	if verb != "" && len(rest) > 0 { // kubectl get pods
-		if resource := d.Resource(rest[0]); resource != "" {
-			return sentence(verb, resource, rest[1:]), true
-		}
-	}
-	if command := otherCommands[first]; command != "" && (len(rest) == 0 || verb == "") {
-		if strings.ToLower(command) != command {
-			rest = nil
-		}
-		return strings.Join(append([]string{command}, rest...), " "), true
-	}
-	switch {
-	case verb == "" || len(rest) == 0:
-		return "", verb != ""
-	case first == "attach": // docker attach web
-		return "logs --follow " + rest[0], false
-	case verb == "list":
-		verb = "show" // kubectl get web
-	}
-	return sentence(verb, "instance", rest), otherVerbs[first] != first && !slices.Contains(ambiguousVerbs, first)
+// Knows reports whether a habit begins with a word.
+func Knows(word string) bool {
+	return Kind(word) != "" || slices.ContainsFunc(Habits(), func(h Habit) bool {
+		return slices.ContainsFunc(strings.Split(h.Typed, ", "), func(phrase string) bool { return oneOf(strings.Fields(phrase)[0], word) })
+	})
 }
 
-// meantByMigrate answers Proxmox's `migrate VM NODE` and virsh's `migrate DOMAIN URI`.
-func meantByMigrate(names []string) string {
-	instance, node := "INSTANCE", "NODE"
-	if len(names) > 0 {
-		instance = terminal.Quote(names[0])
+// find returns the things that each name of the rivals can refer to, at least one for each.
+func (d Dictionary) find(rivals []*match) (things [][]Thing, err error) {
+	var kinds []string
+	for _, m := range rivals {
+		kinds = append(kinds, m.kind)
 	}
-	if len(names) > 1 && !strings.Contains(names[1], ":") {
-		node = terminal.Quote(names[1])
+	for _, name := range rivals[0].bound["NAME"] {
+		found, err := d.Find(rivals[0].selection(), name, kinds)
+		if err != nil {
+			return nil, err
+		}
+		if found = slices.DeleteFunc(found, func(t Thing) bool { return !slices.ContainsFunc(kinds, t.is) }); len(found) == 0 {
+			return nil, fmt.Errorf("%q: %w; see `ciao list instances` and `ciao list services`", name, cluster.ErrNotFound)
+		}
+		things = append(things, found)
 	}
-	return "move " + instance + " --to " + node
+	return things, nil
 }
 
-// meantByRun answers `ciao run WORD`, where the word is not a daemon.
-func (d Dictionary) meantByRun(words []string) (use string, sure bool) {
-	switch resource := d.Resource(words[0]); {
-	case resource == "job" && len(words) > 1:
-		return sentence("start", resource, words[1:]), true
-	case resource != "" && len(words) > 1:
-		return sentence("create", resource, words[1:]), true
-	case len(words) > 1:
-		return "run --image " + terminal.Quote(words[0]) + " -- COMMAND", false
+// choose answers with the rival that fits the things. It does not guess between several.
+func (d Dictionary) choose(rivals []*match, things [][]Thing) ([][]string, error) {
+	fitting := func(t Thing) *match {
+		return rivals[slices.IndexFunc(rivals, func(m *match) bool { return t.is(m.kind) })]
 	}
-	return "run --image " + terminal.Quote(words[0]), false
+	var chosen []Thing
+	for n, found := range things {
+		if len(found) > 1 {
+			var choices []string
+			for _, t := range found {
+				m := fitting(t).about(t)
+				lines, err := d.lines(m)
+				if err != nil {
+					return nil, err
+				}
+				choices = append(choices, quoted(lines)+" for the "+t.Kind)
+			}
+			return nil, terminal.Usage("the name %q is ambiguous; use %s", rivals[0].bound["NAME"][n], strings.Join(choices, ", or "))
+		}
+		chosen = append(chosen, found[0])
+		if m := fitting(found[0]); m != fitting(chosen[0]) || m.kind == "compose" && found[0].Project != chosen[0].Project {
+			return nil, terminal.Usage("%s and %s differ in kind or project; use one command for each", chosen[0].Name, found[0].Name)
+		}
+	}
+	return d.answer(fitting(chosen[0]).about(chosen...))
 }
 
-// ambiguousVerbs are ours as well, for other things.
-var ambiguousVerbs = []string{"add", "remove"}
+// answer returns the lines to run, or the suggestion.
+func (d Dictionary) answer(m *match) ([][]string, error) {
+	if m.Use == "" {
+		return nil, terminal.Usage("%s", m.replacer(terminal.Quote).Replace(m.Why))
+	}
+	lines, err := d.lines(m)
+	if err == nil && m.Why != "" {
+		return nil, terminal.Usage("%s; use %s", m.replacer(terminal.Quote).Replace(m.Why), quoted(lines))
+	}
+	return lines, err
+}
 
-// sentence is a command of ciao's. Things that are named are shown, others are listed.
-func sentence(verb, resource string, names []string) string {
-	switch {
-	case verb == "show" && len(names) == 0:
-		verb = "list"
-	case verb == "list" && len(names) > 0 && !slices.Contains([]string{"quota", "event"}, resource):
-		verb = "show"
+// lines returns ciao's commands for a match, if ciao accepts them.
+func (d Dictionary) lines(m *match) (lines [][]string, err error) {
+	for use := range strings.SplitSeq(m.Use, " && ") {
+		line, err := m.line(use)
+		if err == nil {
+			err = d.Check(line)
+		}
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, line)
 	}
-	if verb == "list" {
-		resource = cluster.Plural(resource)
+	return lines, nil
+}
+
+func quoted(lines [][]string) string {
+	var texts []string
+	for _, line := range lines {
+		texts = append(texts, Quote(line))
 	}
-	return strings.Join(append([]string{verb, resource}, names...), " ")
+	return "`" + strings.Join(texts, " && ") + "`"
+}
+
+// Quote writes a command of ciao as one types it into a shell.
+func Quote(line []string) string {
+	text := "ciao"
+	for _, word := range line {
+		text += " " + terminal.Quote(word)
+	}
+	return text
 }
