@@ -2,6 +2,7 @@ package singlevm
 
 import (
 	"context"
+	"debug/buildinfo"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +10,9 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -75,10 +79,20 @@ func (s *Setup) checks() []check {
 			if !exists(s.program(program)) {
 				return fmt.Errorf("%w: %s is missing: keep the programs of a release in one directory, or build it with `make build` or `go install github.com/ciaocloud/ciao/%s@latest`", cluster.ErrNotFound, s.program(program), source)
 			}
-			return nil
+			return hasDaemons(s.program(program))
 		}})
 	}
 	return append(checks, check{name: "firewall", look: firewallOpen}, check{name: "nftables", look: s.nftablesOpen})
+}
+
+// hasDaemons refuses a build with only the client, which setup would start in place of working
+// daemons.
+func hasDaemons(program string) error {
+	info, err := buildinfo.ReadFile(program)
+	if err == nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-tags", Value: "clientonly"}) {
+		return fmt.Errorf("%w: %s is only the client: replace it with the one in ciao-linux-%s.tar.gz", cluster.ErrConflict, program, runtime.GOARCH)
+	}
+	return nil
 }
 
 // Doctor checks everything that setup needs.

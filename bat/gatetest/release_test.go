@@ -47,8 +47,10 @@ func TestMachinePackages(t *testing.T) {
 		[ "$(ls ccloudvm/bin)" = ccloudvm ]
 		[ -s ciao-manual/index.html ]
 		[ -s "$release/../release-notes.md" ]
-		tar -tf "$release/ciao-client-windows-amd64.tar.gz" ciao/bin/ciao.exe
-		tar -tf "$release/ciao-client-darwin-arm64.tar.gz" ciao/bin/ciao`, "bash", release, runtime.GOARCH)
+		tar -tf "$release/ciao-client-windows-amd64.tar.gz" ciao-client/bin/ciao.exe
+		tar -tf "$release/ciao-client-darwin-arm64.tar.gz" ciao-client/bin/ciao
+		tar -xf "$release/ciao-client-linux-$arch.tar.gz" -C ciao --strip-components=1
+		ciao/bin/singlevm doctor 2>&1 | grep 'ciao is only the client'`, "bash", release, runtime.GOARCH)
 	use.Dir = t.TempDir()
 	if said, err := use.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, said)

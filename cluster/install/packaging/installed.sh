@@ -12,3 +12,12 @@ if [ -d /run/systemd/system ]; then
     systemctl try-restart "ciao-$daemon.service" 2>/dev/null || true
   done
 fi
+# singlevm runs copies of the programs.
+if [ -e /var/lib/ciao/singlevm/cluster.yaml ]; then
+  echo "ciao: the cluster of singlevm still runs its earlier programs; to upgrade it, run: sudo singlevm setup" >&2
+fi
+for program in ciao singlevm ccloudvm ciao-bat; do
+  if [ -e "/usr/local/bin/$program" ] && ! cmp -s "/usr/local/bin/$program" "/usr/bin/$program"; then
+    echo "ciao: /usr/local/bin/$program hides the package's program; remove it to use this version" >&2
+  fi
+done
