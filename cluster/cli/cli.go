@@ -31,8 +31,10 @@ import (
 
 // Main runs the command line and returns the exit code.
 func Main(ctx context.Context, version string, local host.Commands, args []string, streams terminal.Streams) int {
+	ctx, catchHangup, stop := untilHangup(ctx)
+	defer stop()
 	err := tree(func() (*session, *cli.App, terminal.Hints) {
-		s := &session{host: local}
+		s := &session{host: local, catchHangup: catchHangup}
 		return s, s.app(version), s.hints()
 	}).execute(ctx, args, streams)
 	terminal.Report(streams.Err, "ciao", err)
@@ -83,6 +85,8 @@ type session struct {
 	names  *directory // set once a command is connected
 	// rename, if set, translates each argument.
 	rename func(string) string
+
+	catchHangup func() // see untilHangup; nil if the shell has called it already
 
 	purge bool // see purgeFlag
 
@@ -153,6 +157,9 @@ type action func(ctx context.Context, c *client.Client, args []string, streams t
 // as makes the action of a command from ours.
 func (s *session) as(operator bool, do action) cli.ActionFunc {
 	return func(run *cli.Context) error {
+		if s.catchHangup != nil {
+			s.catchHangup()
+		}
 		s.warnOfEmptyKey(run.App.ErrWriter)
 		c, err := s.client(operator)
 		if err != nil {

@@ -2,7 +2,10 @@
 
 package cli_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestCommandsOfThisMachineRefuseAnotherCluster(t *testing.T) {
 	parallel(t)
@@ -14,6 +17,22 @@ func TestCommandsOfThisMachineRefuseAnotherCluster(t *testing.T) {
 		{"store", "restore", "staging.backup", "--context", "staging", "--config", root},
 	} {
 		refuses(t, 2, args, "only the machine that it runs on")
+	}
+}
+
+func TestServiceWithTheNameOfADaemon(t *testing.T) {
+	parallel(t)
+	nobody(t)
+	enterProject(t, "shop", habitsProject)
+	missing := " --config " + inDirectory(t, "cluster.yaml")
+	const advice = "`ciao compose run web"
+	refuses(t, 3, strings.Fields("run web"+missing), "there is no cluster file", advice)
+	refuses(t, 2, strings.Fields("run -it web"), advice)
+	refuses(t, 2, strings.Fields("run web ./migrate"), advice)
+	for line, code := range map[string]int{"run scheduler" + missing: 3, "run scheduler extra": 2} {
+		if s := ciao(t, strings.Fields(line)...); s.code != code || strings.Contains(s.err, "compose") {
+			t.Errorf("%s: %+v", line, s)
+		}
 	}
 }
 

@@ -48,7 +48,7 @@ func (t tree) execute(ctx context.Context, args []string, streams terminal.Strea
 	}
 	for _, line := range lines {
 		if text := othertools.Quote(line); !secret.MatchString(text) && !slices.Contains(line, "--env") {
-			notes(streams.Err)("running `" + text + "`")
+			notes(streams.Err)("running `" + text + "`" + othertools.Caveat(line))
 		}
 		_, app, hints := t()
 		if err := terminal.Execute(ctx, app, line, streams, hints); err != nil {

@@ -164,6 +164,14 @@ func TestHabitsThatDoNotRun(t *testing.T) {
 		"stop box web":           "one command for each",
 		"run --rm web ./migrate": "may be an image or a service",
 
+		"pss":               "did you mean ps?",
+		"--tenant blue pss": "did you mean ps?",
+		"imgaes":            "did you mean images?",
+		"descibe pod box":   "did you mean describe?",
+		"lsit":              "did you mean list?",
+		"dwon":              "lists the choices", // what deletes is not proposed
+		"help rollout":      "write rollout status",
+
 		"stop -t 5 box":               "-t: omit it",
 		"stop --timeout 5 box":        "--timeout: omit it",
 		"ps -f name=box":              "--search",
@@ -190,6 +198,11 @@ func TestHabitsThatDoNotRun(t *testing.T) {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), want) })
 	}
 	refuses(t, 3, strings.Fields("stop box bxo2 nothing"), "not found")
+	refuses(t, 3, strings.Fields("get pdos"), "a kind of resource, write pods")
+	refuses(t, 3, strings.Fields("describe deploymnet api"), "a kind of resource, write deployment")
+	if s := ciao(t, "kill", "pdos"); s.code != 3 || strings.Contains(s.err, "write pods") {
+		t.Errorf("kill takes no kind: %+v", s)
+	}
 	refuses(t, 3, strings.Fields("stop boxx"), "did you mean box?")
 	refuses(t, 3, strings.Fields("restart apii"), "did you mean api?")
 	refuses(t, 3, strings.Fields("inspect My_name"), "not found")
@@ -240,6 +253,34 @@ func TestTranslationIsNamedWithoutSecrets(t *testing.T) {
 	if s := ciao(t, strings.Fields("run --rm -e A=hidden busybox exit 0")...); s.code != 0 || s.err != "" {
 		t.Errorf("run with a variable: %+v", s)
 	}
+}
+
+func TestHelpOfHabits(t *testing.T) {
+	parallel(t)
+	nobody(t)
+	for typed, command := range map[string]string{
+		"ps": "list instances", "images": "list images", "get pods": "list instances", "get": "list", "describe": "show", "inspect": "show",
+		"rm": "delete", "rmi": "delete image", "up": "compose up", "down": "compose down", "rollout undo": "rollback service",
+		"volume create": "create volume", "container logs": "logs", "compose pause": "compose stop",
+	} {
+		want := works(t, strings.Fields(command+" --help")...)
+		for _, line := range []string{"help " + typed, typed + " --help"} {
+			if s := ciao(t, strings.Fields(line)...); s.code != 0 || s.out != want {
+				t.Errorf("%s does not show the help of %s: exit code %d: %s", line, command, s.code, s.err)
+			}
+		}
+	}
+	if out := works(t, "help", "run", "busybox"); out != works(t, "run", "--help") {
+		t.Errorf("help run busybox: %s", out)
+	}
+}
+
+func TestImagesSaysWhatItOmits(t *testing.T) {
+	parallel(t)
+	startHabits(t)
+	works(t, "compose", "up")
+	says(t, 0, "images", "only uploaded images; `ciao list workloads`")
+	says(t, 0, "list workloads", `\nidle .* busybox `, `\nshop-web .* web `)
 }
 
 func TestEveryNounIsAKind(t *testing.T) {

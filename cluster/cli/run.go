@@ -40,6 +40,8 @@ func (s *session) run(version string) *cli.Command {
 			}
 			return nil
 		}
+		daemon.Before = s.suggestService(daemon.Name, daemon.Before)
+		daemon.Action = s.suggestService(daemon.Name, daemon.Action)
 	}
 	execute := s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
 		request.Command, request.Timeout = args[1:], cluster.Duration(timeout) // after the --
@@ -68,6 +70,18 @@ func (s *session) run(version string) *cli.Command {
 			}
 			return execute(run)
 		},
+	}
+}
+
+// suggestService wraps a step of a daemon's command. If the step fails, and the Compose file of the
+// working directory has a service with the daemon's name, the error says how to run that service.
+func (s *session) suggestService(daemon string, step func(*cli.Context) error) func(*cli.Context) error {
+	return func(run *cli.Context) error {
+		err := step(run)
+		if err != nil && run.Context.Err() == nil && s.hasLocally(run, "declared", daemon) {
+			return fmt.Errorf("%w; %s is one of ciao's daemons; for this project's service, use `ciao compose run %[2]s`", err, daemon)
+		}
+		return err
 	}
 }
 

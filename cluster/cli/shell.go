@@ -61,6 +61,9 @@ For a shell inside an instance, use "ciao exec -it INSTANCE sh".`,
 				initial: s.config,
 			}
 			defer sh.connections.Close()
+			if s.catchHangup != nil {
+				s.catchHangup()
+			}
 			s.warnOfEmptyKey(run.App.ErrWriter)
 			config, err := s.settings(user)
 			if err != nil && s.config.Context != "" {

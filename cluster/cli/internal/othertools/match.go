@@ -17,7 +17,7 @@ type match struct {
 	kind  string // that the names must have; empty if they are not looked up
 
 	plain    bool // the second word follows the first without a flag of the habit between them
-	misspelt bool // the second word may be a misspelt subcommand of the first
+	misspelt bool // the second word may be a subcommand of the first, or a misspelt one
 }
 
 // matches returns the readings of a line in the order of the table. An unknown flag may or may not
@@ -95,6 +95,10 @@ func (d Dictionary) isOwn(m *match, pattern, words []string) bool {
 	var names []string
 	for _, below := range command.VisibleCommands() {
 		names = append(names, below.Name)
+	}
+	if m.kind == "declared" && command.Command(words[1]) != nil { // a service may have a daemon's name
+		m.misspelt = true
+		return false
 	}
 	m.misspelt = len(terminal.Misspelt(words[1], names)) > 0
 	return command.Command(words[1]) != nil || m.misspelt && m.kind == "" && m.bound["KIND"] == nil

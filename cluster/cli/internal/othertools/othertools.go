@@ -4,6 +4,7 @@ package othertools
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -70,6 +71,27 @@ type Dictionary struct {
 // Translate returns the command lines to run for one that ciao's parser has rejected. The error is
 // a suggestion or a refusal. Both are nil if the line is not a known habit.
 func (d Dictionary) Translate(args []string) ([][]string, error) {
+	args, words, help := commandWords(args)
+	lines, err := d.translate(args)
+	if lines != nil || len(words) == 0 {
+		return lines, err
+	}
+	if line := d.helpFor(words); help && line != nil {
+		return [][]string{line}, nil
+	}
+	return nil, cmp.Or(err, d.misspeltCommand(words[0]))
+}
+
+// Caveat returns what to append to the note about a translated line, if its result is likely to be
+// misread.
+func Caveat(line []string) string {
+	if len(line) > 1 && line[0] == "list" && line[1] == "images" {
+		return ", which lists only uploaded images; `ciao list workloads` also shows those from a registry or a node's engine"
+	}
+	return ""
+}
+
+func (d Dictionary) translate(args []string) ([][]string, error) {
 	matches := d.matches(args)
 	var missing error
 	for len(matches) > 0 {
@@ -97,9 +119,23 @@ func (d Dictionary) Translate(args []string) ([][]string, error) {
 
 // Knows reports whether a habit begins with a word.
 func Knows(word string) bool {
-	return Kind(word) != "" || slices.ContainsFunc(Habits(), func(h Habit) bool {
-		return slices.ContainsFunc(strings.Split(h.Typed, ", "), func(phrase string) bool { return oneOf(strings.Fields(phrase)[0], word) })
-	})
+	for _, phrase := range phrases {
+		if oneOf(phrase[0], word) {
+			return true
+		}
+	}
+	return Kind(word) != ""
+}
+
+// phrases yields the words of each phrase in the table, with its habit.
+func phrases(yield func(Habit, []string) bool) {
+	for _, habit := range Habits() {
+		for phrase := range strings.SplitSeq(habit.Typed, ", ") {
+			if !yield(habit, strings.Fields(phrase)) {
+				return
+			}
+		}
+	}
 }
 
 // find returns the things that each name of the rivals can refer to, at least one for each.
@@ -108,8 +144,11 @@ func (d Dictionary) find(rivals []*match) (things [][]Thing, err error) {
 	for _, m := range rivals {
 		kinds = append(kinds, m.kind)
 	}
-	for _, name := range rivals[0].bound["NAME"] {
+	for n, name := range rivals[0].bound["NAME"] {
 		found, err := d.Find(rivals[0].selection(), name, kinds)
+		if n == 0 && errors.Is(err, cluster.ErrNotFound) {
+			err = suggestKind(err, rivals[0].bound["VERB"][0], name)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -48,7 +48,7 @@ func unusableDirectory(err error) error {
 	if err == nil || !badDirectory.MatchString(err.Error()) {
 		return nil
 	}
-	return fmt.Errorf("%w: its working directory is a file, is closed to its user, or is missing in a read-only volume; correct the workload's directory", cluster.ErrInvalid)
+	return fmt.Errorf("%w: its working directory is a file, is closed to its user, or is missing in a read-only volume; correct the directory", cluster.ErrInvalid)
 }
 
 // refusedByKernel rewords an error about a sysctl or a ulimit; nil for any other.
@@ -82,5 +82,5 @@ func missingProgram(err error) error {
 	case strings.Contains(found[1], " "):
 		return fmt.Errorf("%w: its image has no program %s; write each word of the command as an item of its own, or begin it with sh, -c", cluster.ErrInvalid, found[1])
 	}
-	return fmt.Errorf("%w: its image has no program %s; correct the workload's command or entrypoint", cluster.ErrInvalid, found[1])
+	return fmt.Errorf("%w: its image has no program %s; correct the command or entrypoint", cluster.ErrInvalid, found[1])
 }
