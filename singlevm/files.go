@@ -8,7 +8,9 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
+	"path/filepath"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -178,6 +180,7 @@ func (s *Setup) environmentText(name, id string) (string, error) {
 		Controller, Tenant                             string
 		Certificate, AdminCertificate, CA, ClusterFile string // files
 		Programs                                       string // their folder
+		Installed                                      bool   // that folder is a system's, and must not hide the user's own programs
 		Ceph                                           string // its configuration file, after --ceph
 	}{
 		Controller:       s.layout.apis(),
@@ -187,6 +190,7 @@ func (s *Setup) environmentText(name, id string) (string, error) {
 		CA:               s.layout.UserCA(),
 		ClusterFile:      s.layout.controllers()[0].member().ClusterFile(),
 		Programs:         s.config.Programs,
+		Installed:        slices.Contains(filepath.SplitList(standardPath), s.config.Programs),
 		Ceph:             ceph,
 	})
 }

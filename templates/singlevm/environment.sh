@@ -7,4 +7,8 @@ export CIAO_CONFIG={{shell .ClusterFile}}
 {{- if .Ceph}}
 export CEPH_CONF={{shell .Ceph}}
 {{- end}}
+{{- if .Installed}}
+export PATH="$PATH":{{shell .Programs}}
+{{- else}}
 export PATH={{shell .Programs}}:"$PATH"
+{{- end}}
