@@ -118,7 +118,9 @@ func Misspelt(word string, names []string) []string {
 	}
 	return Nearest(word, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		name = strings.ToLower(name)
-		return !strings.HasPrefix(name, lower) && (name[0] != lower[0] || smetrics.WagnerFischer(lower, name, 1, 1, 2) > limit)
+		shuffled := slices.Equal(slices.Sorted(slices.Values([]byte(name))), slices.Sorted(slices.Values([]byte(lower))))
+		near := name[0] == lower[0] && (shuffled || smetrics.WagnerFischer(lower, name, 1, 1, 2) <= limit)
+		return !near && !strings.HasPrefix(name, lower)
 	}))
 }
 
