@@ -18,6 +18,7 @@ import (
 )
 
 // rotate replaces the CA. The owner's login file is not a saved one, so it is created again.
+// It keeps its name, or the status would warn that the earlier login has expired.
 func rotate(ctx context.Context, r *round) (*operation, error) {
 	old, err := r.console.Run(ctx, "cat", "/etc/ciao/pki/ca.pem")
 	return &operation{
@@ -27,7 +28,7 @@ func rotate(ctx context.Context, r *round) (*operation, error) {
 				if _, err := r.ciao(ctx, r.console, "rotate", "ca"); err != nil && !strings.Contains(err.Error(), "logins may depend on it") {
 					return err
 				}
-				_, err := r.console.Shell(ctx, "ciao create certificate renewed --tenant shop; mv renewed.pem owner.pem")
+				_, err := r.console.Shell(ctx, fmt.Sprintf("ciao create certificate %s --tenant shop; mv %[1]s.pem owner.pem", r.login))
 				return err
 			},
 			r.command(r.console, "rotate", "ca", "--force"),

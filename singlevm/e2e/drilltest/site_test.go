@@ -21,6 +21,7 @@ type server = machinetest.Server
 
 // site is a cluster of three controllers with the Compose project, and its client.
 type site struct {
+	login string // the name of the certificate in owner.pem
 	*drill
 	members       []*server // the three machines in service
 	servers       []*server // those, and one that is about to replace a member
@@ -59,6 +60,7 @@ func (s *site) build(ctx context.Context, program string) (err error) {
 	if s.encrypt {
 		found = append(found, "--encrypt")
 	}
+	s.login = "owner-" + first.Name
 	o := operation{steps: []step{
 		s.command(first, found...),
 		s.useCeph,
@@ -68,9 +70,9 @@ func (s *site) build(ctx context.Context, program string) (err error) {
 		s.command(first, "create", "tenant", "shop"),
 		s.command(first, ingressOn(s.members)...),
 		s.command(first, asTenant("create", "domain", "shop.test")...),
-		s.command(first, "create", "certificate", "owner-"+first.Name, "--tenant", "shop"),
+		s.command(first, "create", "certificate", s.login, "--tenant", "shop"),
 		func(context.Context) error {
-			return os.Rename(filepath.Join(s.router.Directory(), "owner-"+first.Name+".pem"), filepath.Join(s.router.Directory(), "owner.pem"))
+			return os.Rename(filepath.Join(s.router.Directory(), s.login+".pem"), filepath.Join(s.router.Directory(), "owner.pem"))
 		},
 		s.command(first, asTenant("compose", "up")...),
 	}}
