@@ -20,7 +20,7 @@ func TestPackageBringsWhatItsProgramsNeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	makefile, err := os.ReadFile("../../Makefile")
+	makefile, err := os.ReadFile("../../release.mk")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestPackageBringsWhatItsProgramsNeed(t *testing.T) {
 		qemu, uefi := a.QEMUPackage, a.UEFIPackage
 		line := fmt.Sprintf("vms.%s = DEB_QEMU=%s DEB_UEFI=%s RPM_QEMU=%s RPM_UEFI=%s\n", a.Name, qemu.Apt, uefi.Apt, qemu.DNF, uefi.DNF)
 		if !strings.Contains(string(makefile), line) {
-			t.Errorf("the Makefile lacks %s", line)
+			t.Errorf("release.mk lacks %s", line)
 		}
 	}
 	text = []byte(strings.NewReplacer("${DEB_QEMU}", arch.Host().QEMUPackage.Apt, "${DEB_UEFI}", arch.Host().UEFIPackage.Apt).Replace(string(text)))
