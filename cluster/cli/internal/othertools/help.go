@@ -34,6 +34,9 @@ func commandWords(args []string) (line, words []string, help bool) {
 
 // helpFor returns the line that shows the help for a habit typed without its arguments, or nil.
 func (d Dictionary) helpFor(words []string) []string {
+	if len(words) == 1 && d.Root.Command(words[0]) != nil {
+		return nil // it has its own help, so the parser has rejected a flag
+	}
 	if group, found := generalVerbs[strings.Join(words, " ")]; found {
 		return []string{group, "--help"}
 	}
