@@ -148,7 +148,7 @@ func (k keyTables) keys(typ string) (keys []fileKey) {
 	return keys
 }
 
-// kind returns the words for a type, and the name of the struct that it is or contains.
+// kind describes a type for the reference, and returns the name of the struct that it refers to.
 func (k keyTables) kind(e expression) (words, nested string) {
 	collection := func(noun string, element ast.Expr) (string, string) {
 		words, nested := k.kind(expression{element, e.directory})
