@@ -122,7 +122,7 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 		err = ccloudvm.TimeoutError("timed out after %v; raise --timeout", t.timeout)
 	}
 	if began && ctx.Err() == nil {
-		err = c.firstFailure(err, copyOutputs(ctx, m, req.Name, cmd.Dir, outputs))
+		err = c.firstFailure(err, c.copyOutputs(ctx, m, req.Name, cmd.Dir, outputs))
 	}
 	ended := c.endOnce(context.WithoutCancel(ctx), m, req.Name, req.Keep && err != nil && ctx.Err() == nil)
 	if ended == nil { // otherwise the supervisor or the next command tries again
@@ -161,7 +161,7 @@ func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwa
 	return t.Show(func(report instance.Report) (ccloudvm.Instance, error) { return create.Instance(ctx, m, req, report) })
 }
 
-func copyOutputs(ctx context.Context, m *instance.Manager, name, dir string, outputs []output) (failures error) {
+func (c *command) copyOutputs(ctx context.Context, m *instance.Manager, name, dir string, outputs []output) (failures error) {
 	if len(outputs) == 0 {
 		return nil
 	}
@@ -176,7 +176,12 @@ func copyOutputs(ctx context.Context, m *instance.Manager, name, dir string, out
 	}
 	defer client.Close()
 	for _, o := range outputs {
-		if err := client.Collect(ctx, dir, o.source, o.root, o.target); err != nil {
+		skipped, err := client.Collect(ctx, dir, o.source, o.root, o.target)
+		if skipped.Count > 0 {
+			c.say("warning: --output %s: links and special files are not copied (%d, such as %.200q); to keep them, pack the directory with tar in the guest.",
+				terminal.Quote(o.source), skipped.Count, path.Join(o.source, skipped.First))
+		}
+		if err != nil {
 			failures = errors.Join(failures, ccloudvm.GuestError(nil, "--output %s: %s", o.source, terminal.Printable(err.Error())))
 		}
 	}

@@ -19,16 +19,23 @@ const collectScript = `[ -e "$1" ] || { echo "the guest has no $1 (wildcards are
 [ ! -d "$1" ] || exec tar --create --hard-dereference --directory "$1" .
 cd -- "$(dirname -- "$1")" && exec tar --create --dereference --transform='s,.*,file,' -- "$(basename -- "$1")"`
 
+// Skipped counts the links and special files that [Client.Collect] did not copy.
+type Skipped struct {
+	Count int
+	First string // relative to the source
+}
+
 // Collect copies a file or a directory of an untrusted guest to the path target within root. source
 // is relative to dir. It copies only regular files and directories, and follows no link on the
 // host, where the guest may have made one through a mount.
-func (c *Client) Collect(ctx context.Context, dir, source string, root *os.Root, target string) error {
+func (c *Client) Collect(ctx context.Context, dir, source string, root *os.Root, target string) (Skipped, error) {
+	var skipped Skipped
 	reader, writer := io.Pipe()
 	placed := make(chan error, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		err := placeAll(reader, root, target, path.Base(source))
+		err := placeAll(reader, root, target, path.Base(source), &skipped)
 		if placed <- err; err != nil {
 			cancel()
 		}
@@ -37,12 +44,13 @@ func (c *Client) Collect(ctx context.Context, dir, source string, root *os.Root,
 	var stderr Tail
 	err := c.Run(ctx, Command{Argv: []string{"sh", "-c", collectScript, "collect", source}, Dir: dir, Stdout: writer, Stderr: &stderr})
 	writer.Close()
-	return cmp.Or(<-placed, stderr.explain(err))
+	err = cmp.Or(<-placed, stderr.explain(err))
+	return skipped, err
 }
 
 // placeAll unpacks the archive of collectScript. As with cp, a single file goes into a target that
 // is a directory, under the name base.
-func placeAll(r io.Reader, root *os.Root, target, base string) error {
+func placeAll(r io.Reader, root *os.Root, target, base string, skipped *Skipped) error {
 	t := tar.NewReader(r)
 	for {
 		h, err := t.Next()
@@ -57,13 +65,17 @@ func placeAll(r io.Reader, root *os.Root, target, base string) error {
 		} else if info, err := root.Lstat(target); err == nil && info.IsDir() {
 			name = base
 		}
-		if name = path.Join(target, path.Clean("/"+name)); h.Typeflag == tar.TypeDir {
-			err = inDirectory(root, name, func(*os.Root) error { return nil })
-		} else if h.Typeflag == tar.TypeReg {
-			err = inDirectory(root, path.Dir(name), func(dir *os.Root) error { return replace(dir, path.Base(name), t, h.FileInfo().Mode()&0o755|0o600) })
+		placed := path.Join(target, path.Clean("/"+name))
+		switch h.Typeflag {
+		case tar.TypeDir:
+			err = inDirectory(root, placed, func(*os.Root) error { return nil })
+		case tar.TypeReg:
+			err = inDirectory(root, path.Dir(placed), func(dir *os.Root) error { return replace(dir, path.Base(placed), t, h.FileInfo().Mode()&0o755|0o600) })
+		default:
+			skipped.Count, skipped.First = skipped.Count+1, cmp.Or(skipped.First, name)
 		}
 		if err != nil {
-			return fmt.Errorf("write %q: %w", name, err)
+			return fmt.Errorf("write %q: %w", placed, err)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package guest_test
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,7 +36,10 @@ func TestCollectWritesOnlyBelowItsTarget(t *testing.T) {
 			root, err := os.OpenRoot(dir + "/host")
 			require.NoError(t, err)
 			defer root.Close()
-			err = dialHere(t, dir).Collect(t.Context(), dir+"/guest", c.source, root, "out")
+			skipped, err := dialHere(t, dir).Collect(t.Context(), dir+"/guest", c.source, root, "out")
+			if want := strings.Fields(shell(`[ ! -d guest/r ] || find guest/r -type l,p -printf '%P\n'`)); skipped.Count != len(want) || len(want) > 0 && !slices.Contains(want, skipped.First) {
+				t.Errorf("skipped %+v, want %q", skipped, want)
+			}
 			if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 				t.Errorf("got %v, want %q", err, c.refusal)
 			}
