@@ -50,6 +50,9 @@ func TryKernel() error {
 }
 
 func tryFeatures(features []kernelFeature) error {
+	if err := unix.Access("/proc/sys/net/ipv4/ip_forward", unix.W_OK); errors.Is(err, unix.EROFS) {
+		return fmt.Errorf("%w: /proc/sys is read-only, as in a container, so the cluster cannot configure its network: run it on the host, or %s", cluster.ErrConflict, hint.UseVM())
+	}
 	tried := "network namespaces (CONFIG_NET_NS)"
 	namespace, err := netns.New()
 	if err == nil {

@@ -10,8 +10,10 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/network/netns"
 	"github.com/ciaocloud/ciao/cluster/network/networktest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -27,6 +29,26 @@ func TestKernelFeaturesAreTried(t *testing.T) {
 		if err := tryFeatures([]kernelFeature{missing}); !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "lacks "+missing.name) {
 			t.Errorf("%s: %v", missing.name, err)
 		}
+	}
+}
+
+func TestReadOnlyKernelSettingsAreRefused(t *testing.T) {
+	require.Root(t)
+	var setUp, err error
+	netns.OnThreadOfItsOwn(func() {
+		if setUp = unix.Unshare(unix.CLONE_NEWNS); setUp == nil {
+			setUp = unix.Mount("", "/", "", unix.MS_PRIVATE|unix.MS_REC, "")
+		}
+		for _, flags := range []uintptr{unix.MS_BIND, unix.MS_BIND | unix.MS_REMOUNT | unix.MS_RDONLY} {
+			if setUp == nil {
+				setUp = unix.Mount("/proc/sys", "/proc/sys", "", flags, "")
+			}
+		}
+		err = TryKernel()
+	})
+	require.NoError(t, setUp)
+	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "/proc/sys is read-only") {
+		t.Errorf("got %v", err)
 	}
 }
 
