@@ -79,7 +79,7 @@ func (s *session) suggestService(daemon string, step func(*cli.Context) error) f
 	return func(run *cli.Context) error {
 		err := step(run)
 		if err != nil && run.Context.Err() == nil && s.hasLocally(run, "declared", daemon) {
-			return fmt.Errorf("%w; %s is one of ciao's daemons; for this project's service, use `ciao compose run %[2]s`", err, daemon)
+			return fmt.Errorf("for this project's service, use `ciao compose run %s`; `ciao run %[1]s` starts a daemon of ciao, which failed: %w", daemon, err)
 		}
 		return err
 	}
