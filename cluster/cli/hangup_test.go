@@ -1,8 +1,10 @@
-//go:build unix
+//go:build linux
 
 package cli_test
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -11,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"context"
 	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -28,9 +29,6 @@ func init() {
 }
 
 func TestHangupDeletesTheJobOfRun(t *testing.T) {
-	if signal.Ignored(syscall.SIGHUP) {
-		t.Skip("SIGHUP is ignored, and the commands would inherit that")
-	}
 	startCluster(t)
 	jobs := func() string { return works(t, "list", "jobs", "-f", "{{.name}}") }
 	for _, test := range []struct {
@@ -42,7 +40,7 @@ func TestHangupDeletesTheJobOfRun(t *testing.T) {
 		{line: "shell", input: "run --image busybox\n"},
 		{line: "run --image busybox", nohup: true},
 	} {
-		command := exec.CommandContext(t.Context(), os.Args[0])
+		command := exec.CommandContext(t.Context(), "env", "--default-signal=HUP", os.Args[0]) // the test may run under nohup
 		if test.nohup {
 			command = exec.CommandContext(t.Context(), "nohup", os.Args[0])
 		}
@@ -58,8 +56,8 @@ func TestHangupDeletesTheJobOfRun(t *testing.T) {
 		}
 		require.NoError(t, command.Process.Signal(syscall.SIGHUP))
 		if test.nohup {
-			if time.Sleep(500 * time.Millisecond); jobs() == "" {
-				t.Error("SIGHUP has ended the command under nohup")
+			if !ignoresHangup(t, command.Process.Pid) {
+				t.Error("the command no longer ignores SIGHUP under nohup")
 			}
 			require.NoError(t, command.Process.Signal(syscall.SIGTERM))
 		}
@@ -67,4 +65,15 @@ func TestHangupDeletesTheJobOfRun(t *testing.T) {
 			t.Fatalf("%+v: %v; jobs left: %q", test, err, jobs())
 		}
 	}
+}
+
+// ignoresHangup reports whether the kernel discards a SIGHUP for a process.
+func ignoresHangup(t *testing.T, pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	require.NoError(t, err)
+	_, text, _ := strings.Cut(string(status), "SigIgn:")
+	var mask uint64
+	_, err = fmt.Sscanf(text, "%x", &mask)
+	require.NoError(t, err)
+	return mask&(1<<(syscall.SIGHUP-1)) != 0
 }
