@@ -113,7 +113,8 @@ func TestKeysPage(t *testing.T) {
 			fmt.Fprintf(&tables, "| %s | %s | %s |\n", parent, keys, r.text)
 		}
 		if verdict(v) == ignored {
-			tables.WriteString("\nThese have no effect:\n\n| below | keys |\n|---|---|\n" + strings.Join(inert, ""))
+			tables.WriteString("\nThese have no effect, except that [routes](ingress.md#routes-in-compose) use a service's `expose`,\n`labels` and `deploy.labels`:\n")
+			tables.WriteString("\n| below | keys |\n|---|---|\n" + strings.Join(inert, ""))
 		}
 	}
 	text, err := os.ReadFile(page)
