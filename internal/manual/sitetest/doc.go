@@ -1,0 +1,2 @@
+// Package sitetest tries the manual's site in a browser.
+package sitetest
