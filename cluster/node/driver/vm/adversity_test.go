@@ -290,7 +290,7 @@ func TestTinyGuest(t *testing.T) {
 				t.Fatal(err)
 			}
 			instance = b.begin(t, instance)
-			console := b.says(t, instance.ID, "is up after")
+			console := b.awaitBoot(t, instance.ID, 1)
 			// a root file system of 2.9 GB
 			for _, want := range []string{instance.Name + "\r\n", "was written", " 29"} {
 				if !strings.Contains(console, want) {
@@ -305,7 +305,7 @@ func TestTinyGuest(t *testing.T) {
 			if err := b.Start(t.Context(), instance.ID); err != nil {
 				t.Fatal(err)
 			}
-			b.saysTimes(t, instance.ID, "is up after", 2)
+			b.awaitBoot(t, instance.ID, 2)
 			b.types(t, instance.ID, "cat /root/typed; echo now $((1 + 1))", "typed in life 1", "now 2")
 			b.panics(t, instance.ID)
 			if all := b.saysTimes(t, instance.ID, "is up after", 2); strings.Count(all, "was written") != strings.Count(console, "was written") {
@@ -361,13 +361,14 @@ func (b bench) types(t *testing.T, id, command string, replies ...string) {
 	if _, err := io.WriteString(typed, command+"\n"); err != nil {
 		t.Fatal(err)
 	}
-	for lines := bufio.NewScanner(read); len(replies) > 0 && lines.Scan(); {
+	var answer bytes.Buffer
+	for lines := bufio.NewScanner(io.TeeReader(read, &answer)); len(replies) > 0 && lines.Scan(); {
 		if strings.Contains(lines.Text(), replies[0]) {
 			replies = replies[1:]
 		}
 	}
 	if len(replies) > 0 {
-		t.Errorf("the console's shell did not answer %q to %q", replies, command)
+		t.Errorf("the console's shell did not answer %q to %q:\n%s", replies, command, &answer)
 	}
 	cancel()
 	typed.Close()
@@ -375,6 +376,14 @@ func (b bench) types(t *testing.T, id, command string, replies ...string) {
 	if err := <-sitting; !errors.Is(err, context.Canceled) {
 		t.Errorf("the end of the seat: %v", err)
 	}
+}
+
+// awaitBoot waits until the tiny image has completed its nth boot, and returns the console's text.
+// The shell may start last, and login(1) discards what is typed before then.
+func (b bench) awaitBoot(t *testing.T, id string, n int) string {
+	t.Helper()
+	b.saysTimes(t, id, "built-in shell", n)
+	return b.saysTimes(t, id, "is up after", n)
 }
 
 // says waits until the console has the words, and returns all of it.

@@ -32,7 +32,7 @@ func TestARM64Guest(t *testing.T) {
 	instance.Spec.Requirements.MemoryMiB, instance.Spec.Image = 256, "tiny"
 	instance.Image = &driver.Image{Path: tiny.Disk, ImageContent: cluster.ImageContent{Name: "tiny", Format: cluster.FormatQcow2}}
 	from.begin(t, instance)
-	from.says(t, instance.ID, "is up after")
+	from.awaitBoot(t, instance.ID, 1)
 	require.NoError(t, from.Attach(t.Context(), instance.ID, data))
 	instance.Volumes = []driver.Volume{data}
 	from.types(t, instance.ID, "until [ -e "+byID(data)+" ]; do sleep 1; done; kept=$(uname -m); echo $kept", arm.Uname)

@@ -119,7 +119,7 @@ func TestLinuxBootsOnLevels(t *testing.T) {
 		instance := b.instance()
 		instance.Spec.Requirements.MemoryMiB, instance.Spec.Image, instance.Image = 128, "tiny", tinyImage(t)
 		b.begin(t, instance)
-		b.says(t, instance.ID, "is up after")
+		b.awaitBoot(t, instance.ID, 1)
 		b.types(t, instance.ID, "grep flags /proc/cpuinfo", feature)
 	}
 }

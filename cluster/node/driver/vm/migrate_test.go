@@ -412,7 +412,7 @@ func TestMigrationOfTinyGuest(t *testing.T) {
 			instance.Volumes = []driver.Volume{gone, fixed}
 			require.NoError(t, b.Driver.Create(t.Context(), instance, nil))
 			b.begin(t, instance)
-			b.says(t, instance.ID, "is up after")
+			b.awaitBoot(t, instance.ID, 1)
 			require.NoError(t, errors.Join(b.Attach(t.Context(), instance.ID, late), b.Detach(t.Context(), instance.ID, gone.ID)))
 			instance.Volumes = []driver.Volume{late, fixed}
 			b.types(t, instance.ID, "kept=$((6 * 7)); while :; do head -c 300000 /dev/urandom >/root/busy; sync; sleep 0.1; done & echo busy $kept", "busy 42")

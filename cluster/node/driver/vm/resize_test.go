@@ -63,7 +63,7 @@ func TestTinySeesItsNewSize(t *testing.T) {
 	instance.Image, instance.Volumes, needs.MemoryMiB = tinyImage(t), []driver.Volume{data}, 128
 	require.NoError(t, b.Driver.Create(t.Context(), instance, nil))
 	b.begin(t, instance)
-	b.says(t, instance.ID, "is up after")
+	b.awaitBoot(t, instance.ID, 1)
 	needs.DiskMiB = 3000
 	require.NoError(t, b.Resize(t.Context(), instance.ID, *needs))
 	b.grown(t, instance.ID, data, 64, true)

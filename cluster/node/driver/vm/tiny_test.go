@@ -60,7 +60,7 @@ func TestTinySeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.begin(t, instance)
-	console := strings.ReplaceAll(b.says(t, instance.ID, "is up after"), "\r", "")
+	console := strings.ReplaceAll(b.awaitBoot(t, instance.ID, 1), "\r", "")
 	for _, want := range []string{
 		"octal 640 alice 1.10", "words 600 root yes", "packed 644 root was packed", "gzip 644 root was packed", "binary 644 root hello again",
 		"Bob.B/.ssh/authorized_keys 600 Bob.B of-bob", "alice/.ssh/authorized_keys 600 alice of-nobody", "of-nobody", "0.10 no 007",

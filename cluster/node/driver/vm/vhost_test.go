@@ -97,7 +97,7 @@ func TestVhostNet(t *testing.T) {
 	instance.Network.Port, instance.Network.MAC = "port", "02:00:00:00:00:02"
 	here.begin(t, instance)
 	t.Log(here.accelerator.Reason)
-	here.says(t, instance.ID, "is up after")
+	here.awaitBoot(t, instance.ID, 1)
 	here.types(t, instance.ID, "killall udhcpc; ip address add 192.0.2.2/24 dev eth0; nc 192.0.2.1 7 -e cat & echo $((6 * 7))", "42")
 	listener.SetDeadline(time.Now().Add(drivertest.Patience))
 	conn, err := listener.Accept()
