@@ -111,11 +111,23 @@ func (s site) addresses(settings config.Cluster) (none cluster.ControllerAddress
 	if err := cmp.Or(problems...); err != nil {
 		return none, err
 	}
-	if controller {
+	// A restore on another machine leaves a former controller's file as it was, with an address
+	// that the machine may have lost since.
+	if controller && !isForeignIP(hostOf(settings.Controller.Address)) {
 		return settings.OwnAddresses(), nil
 	}
 	host, err := ownHost(settings)
 	return settings.AddressesAt(host), err
+}
+
+// isForeignIP reports whether host is an IP address that this machine does not have.
+func isForeignIP(host string) bool {
+	address, err := netip.ParseAddr(host)
+	if err != nil || address.IsLoopback() {
+		return false
+	}
+	_, err = linkOf(address)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // ownHost returns the address at which the controllers reach a node.

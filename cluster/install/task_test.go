@@ -227,6 +227,24 @@ func TestFirstMachineSharesAndIsErased(t *testing.T) {
 	}
 }
 
+func TestFormerControllerProposesAnAddressThatItHas(t *testing.T) {
+	for _, c := range []struct{ had, public, want string }{
+		{had: "first.test", want: "first.test"},
+		{had: "127.0.0.2", want: "127.0.0.2"},
+		{had: "192.0.2.1", want: "127.0.0.1"}, // the source of its route to the other controller
+		{had: "192.0.2.1", public: "192.0.2.1", want: "192.0.2.1"},
+	} {
+		s := newTaskSite(t, c.had)
+		s.edit(map[string]any{"controller.address": c.had + ":8889", "controller.store.listen": ":8896", "scheduler.standby": true})
+		settings := s.config()
+		settings.Network.PublicAddress = c.public
+		require.NoError(t, directory.Save(settings, []string{"127.0.0.1:8889"}, nil))
+		if got, err := s.site.addresses(settings); err != nil || got != addressesAt(c.want) {
+			t.Errorf("%+v: got %v, %v", c, got, err)
+		}
+	}
+}
+
 // TestTaskIsRefusedEarly checks that a machine that cannot be a controller never posts its
 // addresses, for which the cluster would add a member. Its first controller cannot serve.
 func TestTaskIsRefusedEarly(t *testing.T) {

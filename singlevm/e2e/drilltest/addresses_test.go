@@ -74,3 +74,66 @@ func TestMachineAddressChanges(t *testing.T) {
 	s.fails(ctx, t, m1, "node m2 still reaches this machine at "+m1.Address, "init", "--public-address", "none")
 	require.NoError(t, s.command(m1, "init", "--public-address", m1.Address)(ctx))
 }
+
+// TestMachineControllersAreRenumbered follows docs/operate/machines.md after one of three
+// controllers has booted with a new private address, and after all of them have.
+//
+//test:slots 3
+func TestMachineControllersAreRenumbered(t *testing.T) {
+	if require.RanOnOwnMachine(t) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
+	defer cancel()
+	d := newDrill(t)
+	s := d.newSite(t, d.candidate)
+	m1, m2, m3 := s.members[0], s.members[1], s.members[2]
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, s.describe(ctx, m1))
+		}
+	}
+	reboot := func(machines ...*server) {
+		s.stopClient() // it reads the addresses
+		for _, m := range machines {
+			must(m.PowerOff())
+			m.Address = nextAddress(m)
+		}
+		for _, m := range machines {
+			must(m.Boot(ctx))
+		}
+		s.stopClient = s.client.start(context.WithoutCancel(ctx))
+	}
+	instances := func() string {
+		ids, err := m1.Shell(ctx, `ciao list instances --admin -f '{{.id}}' | sort`)
+		must(err)
+		return ids
+	}
+
+	reboot(m3)
+	must(s.command(m3, "init", "--address", m3.Address)(ctx))
+	must(s.awaitHealth(ctx))
+
+	before := instances()
+	reboot(s.members...)
+	s.fails(ctx, t, m1, "has not reached a quorum", "init", "--address", m1.Address)
+	for _, m := range s.members {
+		must(s.command(m, "stop", "controller")(ctx))
+	}
+	recovery := operation{steps: []step{
+		s.command(m1, "store", "backup", "--stopped", "survivor.backup"),
+		s.command(m1, "store", "restore", "--force", "survivor.backup"),
+		s.command(m1, "start", "controller"),
+		func(ctx context.Context) error { return s.join(ctx, m2, m1) },
+		func(ctx context.Context) error { return s.join(ctx, m3, m1) },
+		s.command(m1, "store", "settle"),
+		s.command(m1, "promote", "node", m2.Name, m3.Name),
+	}}
+	must(recovery.run(ctx))
+	must(s.awaitHealth(ctx))
+	must(s.client.checkRows(ctx))
+	if after := instances(); after != before {
+		t.Errorf("the instances were\n%s\nand are\n%s", before, after)
+	}
+}

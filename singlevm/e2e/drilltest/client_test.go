@@ -40,6 +40,11 @@ type client struct {
 // startClient visits the site until stop is called.
 func startClient(ctx context.Context, records []*server) (c *client, stop func()) {
 	c = &client{records: slices.Clone(records), visits: map[*server][]*visit{}}
+	return c, c.start(ctx)
+}
+
+// start begins or resumes the visits.
+func (c *client) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
 	group.Go(func() {
@@ -49,7 +54,7 @@ func startClient(ctx context.Context, records []*server) (c *client, stop func()
 			}
 		}
 	})
-	return c, func() { cancel(); group.Wait() }
+	return func() { cancel(); group.Wait() }
 }
 
 func (c *client) addresses() []*server {
