@@ -3,6 +3,7 @@ package attention
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -39,7 +40,7 @@ func Controller(c cluster.Controller, n cluster.Node, all []cluster.Controller) 
 	case c.Task.Kind == cluster.TaskJoin:
 		return nil
 	case !c.Down.IsZero():
-		return about(cluster.Error, cluster.CauseControllerDown, "the controller does not answer", "", "Bring it back, or promote another node and demote it")
+		return about(cluster.Error, cluster.CauseControllerDown, "the controller does not answer", "", bringBack(c, n))
 	case c.Report.DiskProblem != "":
 		return about(cluster.Error, cluster.CauseStoreDisk, "the controller cannot write to its disk", c.Report.DiskProblem,
 			"Check that machine's kernel log, and repair the disk; the controller then recovers by itself")
@@ -105,4 +106,15 @@ func CutOff(n, leader, witness cluster.Node) *cluster.Concern {
 	next := step("Check the network between the two machines; do not mark the node as lost", "show", "node", n.Hostname)
 	next.Ref = n.ID // host names need not be unique
 	return concern(cluster.Error, cluster.CauseMissing, summary, "", n.Seen, next)
+}
+
+// bringBack is the advice for a controller that is down. If its node is connected from another
+// address, the machine has either been renumbered, or has its tunnels on a separate network.
+func bringBack(c cluster.Controller, n cluster.Node) string {
+	api, err := netip.ParseAddrPort(c.Addresses.API)
+	if err != nil || n.State == cluster.NodeMissing || len(n.Underlay) == 0 || slices.Contains(n.Underlay, api.Addr()) {
+		return "Bring it back, or promote another node and demote it"
+	}
+	return fmt.Sprintf("If its machine no longer has the address %s, run `sudo ciao init --address ADDRESS` there with the new one; "+
+		"otherwise bring it back, or promote another node and demote it", api.Addr())
 }

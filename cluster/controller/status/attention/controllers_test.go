@@ -1,6 +1,8 @@
 package attention
 
 import (
+	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,6 +54,25 @@ func TestControllers(t *testing.T) {
 		}
 		if want := [2]cluster.Cause{test.own, test.quorum}; got != want {
 			t.Errorf("%s: the causes are %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestAdviceForARenumberedController(t *testing.T) {
+	all := voters(3)
+	all[0].Down, all[0].Addresses.API = time.Now(), "192.0.2.1:8889"
+	for _, test := range []struct {
+		state    cluster.NodeState
+		underlay string
+		want     bool
+	}{
+		{cluster.NodeReady, "192.0.2.2", true},
+		{cluster.NodeReady, "192.0.2.1", false},
+		{cluster.NodeMissing, "192.0.2.2", false},
+	} {
+		n := cluster.Node{State: test.state, Underlay: []netip.Addr{netip.MustParseAddr(test.underlay)}}
+		if advice := Controller(all[0], n, all).Next.Advice; strings.Contains(advice, "init --address") != test.want {
+			t.Errorf("%+v: the advice is %q", test, advice)
 		}
 	}
 }
