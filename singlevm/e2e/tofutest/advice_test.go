@@ -9,6 +9,10 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
+// applyAndPause pauses the update of web that an apply starts. The service is degraded for a moment
+// before that update begins, and cannot be paused until then.
+const applyAndPause = "tofu apply & until ciao show service web -f '{{.state}}' | grep -qx updating; do kill -0 $!; done; ciao update service web --pause || :; wait $!"
+
 func TestKeysFromFiles(t *testing.T) {
 	require.Slow(t)
 	t.Parallel()
@@ -51,7 +55,7 @@ func TestSecretAwaitsServices(t *testing.T) {
 	p.Edit(`"0s"`, `"10m"`) // the restart lasts until its instance fails
 	p.Apply()
 	p.Edit("v2", "v3", "= 3", "= 4")
-	p.Run(1, "tofu apply & until ciao show service web -f '{{.state}}' | grep -qv ready; do kill -0 $!; done; ciao update service web --pause || :; wait $!",
+	p.Run(1, applyAndPause,
 		"Cannot update secret key", "its new value is stored", "is paused")
 	for _, name := range []string{"web-1", "web-2"} {
 		a.SetProbe(name, cluster.HealthFailing)
@@ -84,7 +88,7 @@ func TestSecretFailsUntilItsServicesRecover(t *testing.T) {
   services: [{name: web, workload: web, update: {stable: 0s}}]}`)
 	p.Run(0, "ciao apply web.yaml; sed -i s/0s/10m/ web.yaml; ciao apply web.yaml")
 	p.Edit("= 1", "= 2")
-	p.Run(1, "tofu apply & until ciao show service web -f '{{.state}}' | grep -qv ready; do kill -0 $!; done; ciao update service web --pause || :; wait $!")
+	p.Run(1, applyAndPause)
 	if out := p.Run(1, "tofu apply", "waits for its services again", "service web is paused"); strings.Contains(out, "gets a new value") {
 		t.Error(out)
 	}
