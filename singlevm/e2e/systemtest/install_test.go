@@ -1,12 +1,15 @@
 package systemtest
 
 import (
-	"archive/zip"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	gomodule "golang.org/x/mod/module"
+	"golang.org/x/mod/zip"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
@@ -92,29 +95,31 @@ func variable(t *testing.T, name string) string {
 	return strings.TrimSpace(string(value))
 }
 
-// serve writes the files of a module proxy (go.dev/ref/mod, "GOPROXY protocol").
+// serve writes the files of a module proxy (go.dev/ref/mod, "GOPROXY protocol"). Like a real one,
+// it leaves nested modules out.
 func serve(t *testing.T, directory string) {
 	t.Helper()
 	listed, err := exec.CommandContext(t.Context(), "git", "-C", "../../..", "ls-files", "-z").Output()
 	require.NoError(t, err)
-	require.NoError(t, os.MkdirAll(directory, 0o755))
-	file, err := os.Create(filepath.Join(directory, release+".zip"))
-	require.NoError(t, err)
-	archive := zip.NewWriter(file)
+	var files []zip.File
 	for name := range strings.SplitSeq(strings.TrimSuffix(string(listed), "\x00"), "\x00") {
-		content, err := os.ReadFile(filepath.Join("../../..", name))
-		require.NoError(t, err)
-		entry, err := archive.Create(module + "@" + release + "/" + name)
-		if err == nil {
-			_, err = entry.Write(content)
-		}
-		require.NoError(t, err)
-		if name == "go.mod" {
-			require.NoError(t, os.WriteFile(filepath.Join(directory, release+".mod"), content, 0o644))
-		}
+		files = append(files, trackedFile(name))
 	}
-	require.NoError(t, archive.Close())
-	for name, content := range map[string]string{release + ".info": `{"Version": "` + release + `"}`, "list": release + "\n"} {
+	var archive strings.Builder
+	require.NoError(t, zip.Create(&archive, gomodule.Version{Path: module, Version: release}, files))
+	goMod, err := os.ReadFile("../../../go.mod")
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(directory, 0o755))
+	for name, content := range map[string]string{
+		release + ".zip": archive.String(), release + ".mod": string(goMod), release + ".info": `{"Version": "` + release + `"}`, "list": release + "\n",
+	} {
 		require.NoError(t, os.WriteFile(filepath.Join(directory, name), []byte(content), 0o644))
 	}
 }
+
+// trackedFile is a [zip.File], by its path in the checkout.
+type trackedFile string
+
+func (f trackedFile) Path() string                 { return string(f) }
+func (f trackedFile) Lstat() (os.FileInfo, error)  { return os.Lstat("../../../" + string(f)) }
+func (f trackedFile) Open() (io.ReadCloser, error) { return os.Open("../../../" + string(f)) }
