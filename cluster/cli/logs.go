@@ -60,8 +60,8 @@ that start later or restart are included. Write service/NAME or job/NAME if a na
 	}
 }
 
-// logNames resolves the arguments of logs. In the directory of a Compose project, an empty list
-// selects all its services.
+// logNames resolves the arguments of `ciao logs`. Without arguments, in the directory of a Compose
+// project, it returns all the project's services.
 func (s *session) logNames(ctx context.Context, c *client.Client, args []string, all, previous bool) []string {
 	if len(args) == 0 && !all {
 		if p := s.localProject(ctx, c); p != nil {

@@ -111,8 +111,8 @@ func (s site) addresses(settings config.Cluster) (none cluster.ControllerAddress
 	if err := cmp.Or(problems...); err != nil {
 		return none, err
 	}
-	// A restore on another machine leaves a former controller's file as it was, with an address
-	// that the machine may have lost since.
+	// After a quorum recovery, a former controller still has its old controller.address. Ignore
+	// that if the machine's IP address has changed.
 	if controller && !isForeignIP(hostOf(settings.Controller.Address)) {
 		return settings.OwnAddresses(), nil
 	}

@@ -57,7 +57,7 @@ func makeSite(t *testing.T) string {
 	return "file://" + root + "/bin/site/"
 }
 
-// The tab fails the test if a script throws an exception, or a page requests anything from a host.
+// This test also fails on any JavaScript exception or network request; see [browsertest.Tab].
 func TestSearchLeadsToTheAnswer(t *testing.T) {
 	site := makeSite(t)
 	for _, view := range []browsertest.View{browsertest.Light, browsertest.Phone} {

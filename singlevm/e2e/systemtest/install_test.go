@@ -117,7 +117,7 @@ func serve(t *testing.T, directory string) {
 	}
 }
 
-// trackedFile is a [zip.File], by its path in the checkout.
+// trackedFile implements [zip.File] for a path relative to the repository's root.
 type trackedFile string
 
 func (f trackedFile) Path() string                 { return string(f) }

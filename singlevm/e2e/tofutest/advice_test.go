@@ -9,8 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// applyAndPause pauses the update of web that an apply starts. The service is degraded for a moment
-// before that update begins, and cannot be paused until then.
+// applyAndPause runs `tofu apply`, and pauses the resulting update of the service web. It waits for
+// the state updating, because the service is briefly degraded first, and cannot be paused then.
 const applyAndPause = "tofu apply & until ciao show service web -f '{{.state}}' | grep -qx updating; do kill -0 $!; done; ciao update service web --pause || :; wait $!"
 
 func TestKeysFromFiles(t *testing.T) {

@@ -108,8 +108,8 @@ func CutOff(n, leader, witness cluster.Node) *cluster.Concern {
 	return concern(cluster.Error, cluster.CauseMissing, summary, "", n.Seen, next)
 }
 
-// bringBack is the advice for a controller that is down. If its node is connected from another
-// address, the machine has either been renumbered, or has its tunnels on a separate network.
+// bringBack returns the advice for a controller that is down. If its node reports a different IP
+// address, either the machine's address has changed, or its tunnels use a separate network.
 func bringBack(c cluster.Controller, n cluster.Node) string {
 	api, err := netip.ParseAddrPort(c.Addresses.API)
 	if err != nil || n.State == cluster.NodeMissing || len(n.Underlay) == 0 || slices.Contains(n.Underlay, api.Addr()) {
