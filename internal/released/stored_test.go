@@ -31,6 +31,9 @@ func TestStore(t *testing.T) {
 	t.Run("0.5", func(t *testing.T) {
 		compareAnswers(t, "../../cluster/controller/usecase/testdata/store-24.backup", "testdata/store-24.json", "9cc26056-6b90-47be-9b13-20374503432c")
 	})
+	t.Run("0.6", func(t *testing.T) {
+		compareAnswers(t, "../../cluster/controller/usecase/testdata/store-26.backup", "testdata/store-26.json", "8d15b653-7bf1-4b3c-818d-8a58949544b7")
+	})
 }
 
 func compareAnswers(t *testing.T, backupFile, answersFile, tenant string) {

@@ -17,7 +17,7 @@ import (
 )
 
 // next is the release that this source leads to. Raise it in the first commit after a release.
-const next = "0.6.0"
+const next = "0.7.0"
 
 // Of returns the version that the program was linked with, or else the one that follows from what
 // `go build` or `go install` recorded.

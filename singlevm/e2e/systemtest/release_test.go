@@ -12,8 +12,8 @@ import (
 
 // The commit and the version of the last release.
 const (
-	lastRelease = "206d71fb"
-	lastVersion = "0.5.0"
+	lastRelease = "714a2033"
+	lastVersion = "0.6.0"
 )
 
 // lastReleasePackage returns the path of its .deb, which is built once, into the user's cache.
