@@ -101,9 +101,15 @@ func TestCommands(t *testing.T) {
 }
 
 // TestCompletions reads what was offered for arguments and for values of flags, without a cluster:
-// `ciao … --state: active failed :4` is about each command with that flag.
+// `ciao … --state: active failed :4` is about each command with that flag, unless the command has
+// its own line for the flag.
 func TestCompletions(t *testing.T) {
 	require.Slow(t)
+	listed := map[string]bool{}
+	for line := range lines(t, "completions") {
+		place, _, _ := strings.Cut(line, ": ")
+		listed[place] = true
+	}
 	for line := range lines(t, "completions") {
 		place, offered, _ := strings.Cut(line, ": ")
 		words := strings.Fields(place)
@@ -116,7 +122,7 @@ func TestCompletions(t *testing.T) {
 			continue
 		}
 		for command, flags := range commands(t) {
-			if command[0] == words[0] && slices.Contains(flags, words[2]) {
+			if command[0] == words[0] && slices.Contains(flags, words[2]) && !listed[strings.Join(command, " ")+" "+words[2]] {
 				offers(t, command, words[2], offered)
 			}
 		}

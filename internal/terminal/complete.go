@@ -102,10 +102,11 @@ func (l *line) values(ctx context.Context, name string) (words []string, files b
 	called, _ := describe(flag)
 	long := flag.Names()[0]
 	complete := l.program.hints.Values[long]
-	if complete == nil && long == "output" {
+	files = filesToo.MatchString(called)
+	if complete == nil && long == "output" && !files {
 		complete = Words(Formats()...)
 	}
-	return l.ask(ctx, complete), filesToo.MatchString(called)
+	return l.ask(ctx, complete), files
 }
 
 func (l *line) flagNames() (words []string) {
