@@ -31,9 +31,20 @@ type Hints struct {
 	// Verbatim reports whether all that follows a command's first arguments is an argument too,
 	// even if it looks like a flag. command includes the program's name.
 	Verbatim func(command string, arguments []string) bool
+	// Resolve returns the name of the flag that was meant, where that depends on its position or
+	// value, and otherwise its own name. An error refuses the line.
+	Resolve func(Typed) (string, error)
 	// Implied returns the subcommand that a top-level command means if it is followed by args,
 	// which do not begin with one and may be empty. "" is none.
 	Implied func(command string, args []string) string
+}
+
+// Typed is a flag on a command line, for [Hints.Resolve].
+type Typed struct {
+	Command string // without the program's name
+	Name    string // with its hyphens
+	Value   string
+	Early   bool // it precedes the command's last word
 }
 
 // destroying are commands and flags that are never proposed: who follows a proposal without a

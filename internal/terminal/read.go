@@ -25,6 +25,7 @@ type given struct {
 	value    string
 	hasValue bool
 	apart    bool     // the value is a word of its own
+	depth    int      // the length of the path when it was typed
 	ofGroup  cli.Flag // the group's flag of this name, if it was typed before the group's subcommand
 }
 
@@ -43,6 +44,10 @@ func (p *program) read(ctx context.Context, args []string) (*line, error) {
 	}
 	// Only now is the command known to which flags before it belong.
 	for i, g := range l.flags {
+		if g.name, err = l.resolve(g); err != nil {
+			return nil, err
+		}
+		l.flags[i] = g
 		flag := l.meant(g)
 		if flag == nil {
 			return nil, l.unknownFlag(g.name)
@@ -53,6 +58,15 @@ func (p *program) read(ctx context.Context, args []string) (*line, error) {
 		}
 	}
 	return l, nil
+}
+
+// resolve applies Hints.Resolve.
+func (l *line) resolve(g given) (string, error) {
+	if l.program.hints.Resolve == nil {
+		return g.name, nil
+	}
+	_, command, _ := strings.Cut(l.name(), " ")
+	return l.program.hints.Resolve(Typed{Command: command, Name: g.name, Value: g.value, Early: g.depth < len(l.path)})
 }
 
 // repeated returns the names of the flags that take one value and were given more than once.
@@ -180,6 +194,7 @@ func (l *line) take(g given, next []string) ([]string, error) {
 	if flag == nil {
 		return nil, l.unknownFlag(g.name)
 	}
+	g.depth = len(l.path)
 	if len(l.path) > 1 && isGroup(l.command()) {
 		g.ofGroup = flagOf(l.command(), g.name)
 	}
