@@ -30,7 +30,7 @@ files have devices or absolute paths, and your cluster answers, it matches them 
 		BashComplete: m.completeFromFiles,
 		Action: func(run *cli.Context) error {
 			if format != "yaml" && format != "json" {
-				return terminal.Usage("%q is not an output format; use yaml or json", format)
+				return terminal.Usage("%q is not an output format; use yaml or json, and save the manifest with `ciao compose config > FILE`", format)
 			}
 			project, err := m.load(run, run.Args().Slice())
 			if err == nil && project.MayUseGrants {

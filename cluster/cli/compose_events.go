@@ -32,6 +32,17 @@ func printComposeEvents(log io.Writer) deploy.Observer {
 	return (&composePrinter{log: log, line: newProgress(log), pulsed: time.Now(), others: printEvents(log)}).print
 }
 
+// withoutProgress drops the events about progress, and keeps notes and warnings.
+func withoutProgress(next deploy.Observer) deploy.Observer {
+	return func(event deploy.Event) {
+		switch event.(type) {
+		case project.StatusChanged, project.Starting, project.Stopping:
+		default:
+			next(event)
+		}
+	}
+}
+
 func (p *composePrinter) print(event deploy.Event) {
 	switch e := event.(type) {
 	case project.StatusChanged:

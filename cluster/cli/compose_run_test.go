@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"bytes"
+	"io"
 	"net/http"
 	"os"
 	"regexp"
@@ -41,6 +42,94 @@ func TestComposeRun(t *testing.T) {
 	says(t, 0, "compose down -v", `one-off container shop-db-main-run-\S+ still runs`)
 	says(t, 0, "list volumes -f {{.name}}", `shop-data\n`)
 	says(t, 0, "compose down -v --remove-orphans", `deleted one-off containers`, `deleted volumes: shop-data`)
+}
+
+func TestComposeRunPublishes(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", `services:
+  web: {image: web, ports: ["8080:80"], depends_on: [db]}
+  db: {image: db}
+`)
+	says(t, 0, "compose run --rm -p 8000:8000 web exit 0", `note: publishing [\d.]+:8000->8000/tcp\n`)
+	says(t, 0, "compose -p shop run -dp9000:80 --publish 53:53/udp -p 81 web", `:9000->80/tcp`, `:53->53/udp`, `:\d+->81/tcp`)
+	says(t, 4, "compose run -p 9000:80 web exit 0", `port 9000/tcp .* is forwarded to instance shop-web-run-`)
+	says(t, 0, "compose run -P web exit 0", `:8080->80/tcp\n`)
+	says(t, 0, "compose ls -q", `^shop\n$`)
+
+	// Each of these names a project. After the service, -p belongs to the command.
+	for _, line := range []string{"compose run -p one", "compose run -p 2f4e", "compose -p 3 run", "-p 4 compose run", "compose run --project-name 5"} {
+		says(t, 0, line+" -p 8000:8000 web exit 0", `:8000->8000/tcp`)
+	}
+	says(t, 1, "compose run web -p 6", `simulated command`)
+	says(t, 0, "compose ls -q", `^2f4e\n3\n4\n5\none\nshop\n$`)
+}
+
+func TestComposeRunTerminalAndQuiet(t *testing.T) {
+	parallel(t)
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	var tty atomic.Bool
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/runs") {
+			body, _ := io.ReadAll(r.Body)
+			tty.Store(bytes.Contains(body, []byte(`"tty":true`)))
+			r.Body = io.NopCloser(bytes.NewReader(body))
+		}
+		next.ServeHTTP(w, r)
+	})
+	enterProject(t, "shop", "services: {web: {image: web, depends_on: [db]}, db: {image: db}}")
+	says(t, 0, "compose run -q -p 8000:80 web exit 0", `^exited with code 0\n$`)
+	for flags, want := range map[string]bool{"-d": false, "-dit": true, "-dtT": false, "-it": false} {
+		if says(t, 0, "compose run "+flags+" web exit 0"); tty.Load() != want {
+			t.Errorf("run %s without a terminal: tty is %t, want %t", flags, !want, want)
+		}
+	}
+}
+
+// TestComposeRefusesShortFlags covers the short flags of Docker Compose 5.5 that ciao lacks, and
+// the positions and values that would otherwise mean something else than in Docker.
+func TestComposeRefusesShortFlags(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", `services:
+  web: {image: web, depends_on: [db], networks: [default, back]}
+  db: {image: db, networks: [back], volumes: ["data:/data"]}
+networks: {back: {internal: true}}
+volumes: {data: {}}
+`)
+	says(t, 0, "compose up db")
+	state := func() string {
+		return works(t, "list", "instances", "-f", "{{.id}} {{.state}}") + works(t, "list", "volumes", "-f", "{{.id}}")
+	}
+	before := state()
+	for line, want := range map[string]string{
+		"run -p 80000 web":           "put -p before run",
+		"run -p 80:8O web":           "such as 8080:80",
+		"run -p= web":                "such as 8080:80",
+		"run --publish other web":    "such as 8080:80",
+		"run -p 127.0.0.1:80:80 web": "`ciao port-forward INSTANCE 80`",
+		"run -p 80:80 -p 80:81 web":  "remove one of the two",
+		"run -P -p 80:80 web":        "either --service-ports or --publish",
+		"run -v a:/b web":            "key volumes",
+		"run -l a=b web":             "key labels",
+		"-p 8000:8000 run web":       "use `ciao compose run -p 8000:8000 SERVICE`",
+		"up -p 8000:8000":            "8000:8000 is a port",
+		"up -t 1":                    "stop_grace_period",
+		"restart -t 1":               "stop_grace_period",
+		"-v":                         "`ciao version`",
+		"-v down":                    "use `ciao compose down -v`",
+		"-v rm -fs":                  "use `ciao compose rm -v`",
+		"build -m 1g":                "`docker compose build`",
+		"cp -a db:/data .":           "belong to the instance's user",
+		"config -o out.yaml":         "> FILE",
+	} {
+		refuses(t, 2, strings.Fields("compose "+line), want)
+	}
+	refuses(t, 4, strings.Fields("compose run -p 5432:5432 db"), "only internal networks", "--service-ports")
+	if after := state(); after != before {
+		t.Errorf("the instances and volumes were:\n%s\nand are:\n%s", before, after)
+	}
 }
 
 func TestComposeRunDefeatsNoGuard(t *testing.T) {

@@ -16,6 +16,7 @@ func (s *session) hints() terminal.Hints {
 		Values:   s.values(),
 		Flags:    othertools.FlagHints(),
 		Verbatim: s.verbatim,
+		Resolve:  othertools.ResolveFlag,
 		Sections: []terminal.Section{{Heading: "Commands for operators", Commands: strings.Fields(operatorCommands)}},
 		Selectors: []string{
 			"controller", "cert", "tenant", "project-directory",

@@ -53,7 +53,7 @@ func (s *session) run(version string) *cli.Command {
 		}
 		request.Recipe = &api.CreateWorkload{Name: "run", Kind: cluster.KindContainer, Image: request.Image, StopGrace: "3s"}
 		request.Image, request.OneOff.Attach = "", true
-		return runAttached(ctx, c, request, streams)
+		return runAttached(ctx, c, request, streams, streams.Err)
 	})
 	return &cli.Command{
 		Name: "run", ArgsUsage: "-- [COMMAND…]", Usage: "Run a command once in the cluster, or a daemon on this machine",

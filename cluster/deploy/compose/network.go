@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -173,12 +171,10 @@ func (s *service) defaultHostIP() (address string) {
 
 // port translates one port, unless it must not be published.
 func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool) {
-	// If one container port is mapped to a range, Docker takes the first free number.
-	first, _, _ := strings.Cut(p.Published, "-")
-	published, err := strconv.Atoi(cmp.Or(first, "0"))
+	published, err := publishedNumber(p)
 	p.HostIP = cmp.Or(p.HostIP, s.defaultHostIP())
-	host, badHost := netip.ParseAddr(cmp.Or(strings.Trim(p.HostIP, "[]"), "0.0.0.0"))
-	switch host = host.Unmap(); {
+	host, badHost := hostAddress(p)
+	switch {
 	case err != nil:
 		s.t.refuse(k, "%.40q is not a port; use a number from 1 to 65535", p.Published)
 	case p.HostIP == emptyAddress:
@@ -203,8 +199,7 @@ func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool
 			s.t.note(k, s.Name, "unlike in Docker, ports are published to everybody even on internal networks; remove the ports to keep the service private")
 		}
 		s.noteBypass(p, k)
-		protocol := cluster.Protocol(strings.ToLower(cmp.Or(p.Protocol, "tcp")))
-		return cluster.PortSpec{Port: int(p.Target), Protocol: protocol, Address: address, Published: published}, true
+		return cluster.PortSpec{Port: int(p.Target), Protocol: portProtocol(p), Address: address, Published: published}, true
 	}
 	return cluster.PortSpec{}, false
 }

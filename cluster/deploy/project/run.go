@@ -25,7 +25,8 @@ type RunOptions struct {
 	Entrypoint      []string
 	Environment     map[string]string // extends the service's
 	User, Directory string
-	Ports           bool // publish the service's ports
+	Ports           bool               // publish the service's ports
+	Publish         []cluster.PortSpec // published instead of the service's ports
 	OneOff          cluster.OneOff
 }
 
@@ -37,6 +38,11 @@ func (p *Project) PrepareRun(ctx context.Context, files *compose.Project, run Ru
 	n := u.taskEntry()
 	if n < 0 {
 		return api.CreateRun{}, cluster.NotFound("service", run.Service)
+	}
+	// An isolated service's security groups open only its own ports, and run must not change them.
+	if _, isolated := files.Isolation.Isolated[files.Files.Services[n].Name]; isolated && len(run.Publish) > 0 {
+		return api.CreateRun{}, conflict("service %s has only internal networks, which would block the port; "+
+			"add the port to the service's ports, and use --service-ports", run.Service)
 	}
 	if _, err := run.apply(*u.specOf(n)); err != nil { // before anything has changed
 		return api.CreateRun{}, err
@@ -66,7 +72,7 @@ func (r RunOptions) apply(spec cluster.WorkloadSpec) (cluster.WorkloadSpec, erro
 		spec.Command = r.Command
 	}
 	if !r.Ports {
-		spec.Ports = nil
+		spec.Ports = r.Publish
 	}
 	spec.User, spec.Directory = cmp.Or(r.User, spec.User), cmp.Or(r.Directory, spec.Directory)
 	spec.Requirements.Spread = ""

@@ -29,7 +29,7 @@ func composeHabits() []Habit {
 		{Typed: "build|buildx ARG…, image build ARG…", Why: "ciao builds the images of Compose projects with `ciao compose build`; for any other, " + upload},
 		{Typed: "pull ARG…, image pull ARG…", Why: "nodes pull an image when an instance needs it; `ciao compose pull` renews the images of a project"},
 		{Typed: "push|load|import|upload ARG…, image push|load|import ARG…", Why: "ciao has no registry; " + upload},
-		{Typed: "config, compose convert", Use: "compose config", Flags: append(same("--services", "-q|--quiet", "--format=json"), project...)},
+		{Typed: "config, compose convert", Use: "compose config", Flags: append(same("--services", "-q|--quiet", "--format=json", "-o|--output=json"), project...)},
 		{Typed: "compose scale NAME=COUNT", Use: "compose up --no-recreate --no-deps --scale NAME=COUNT NAME", Flags: project},
 		{Typed: "compose version", Use: "version"},
 		{Typed: "compose pause ARG…", Use: "compose stop ARG…", Flags: project, Why: noPause},
@@ -64,7 +64,7 @@ func runHabits() []Habit {
 		Flag{Names: "-p|--publish=8080:80", Instead: "to publish ports, " + keepRunning},
 		Flag{Names: "--name=web", Instead: "omit it, or " + keepRunning},
 		Flag{
-			Names:   "-v|--volume|--mount|-w|--workdir|-u|--user|--entrypoint|--network|--cpus|--restart=x",
+			Names:   "-v|--volume|--mount|-h|--hostname|-l|--label|-w|--workdir|-u|--user|--entrypoint|--network|--cpus|--restart=x",
 			Instead: "set it for a service in compose.yaml, and use `ciao compose run SERVICE`",
 		})
 	ofPod := append([]Flag{{Names: "--restart=Never"}}, flags...) // --rm rules out a restart
@@ -136,7 +136,7 @@ func dockerHabits() []Habit {
 		{Typed: "delete -f|--filename|--file=FILE", Why: "ciao deletes resources by name, as in `ciao delete service SERVICE`; " +
 			"`ciao apply --dry-run -f FILE` lists those of the file"},
 		{Typed: "rm|delete|remove|destroy @instance…", Use: "delete instance NAME…", Flags: append([]Flag{{Names: "-v|--volumes"}}, remove...), Why: deletes},
-		{Typed: "rm|delete|remove|destroy @compose…", Use: "compose rm --stop NAME…", Flags: same("-f|--force", "-v|--volumes"), Why: deletes},
+		{Typed: "rm|delete|remove|destroy @compose…", Use: "compose rm --stop NAME…", Flags: append(same("-f|--force", "-v|--volumes"), Flag{Names: "-s|--stop"}), Why: deletes},
 		{Typed: "rm|delete|remove|destroy @service…, service rm|remove @service…", Use: "delete service NAME…", Flags: remove, Why: deletes},
 		{Typed: "rm|delete|remove|destroy @job…", Use: "delete job NAME…", Flags: []Flag{force}, Why: deletes},
 		{Typed: "rmi NAME…", Use: "delete image NAME…", Flags: []Flag{force}, Why: deletes},

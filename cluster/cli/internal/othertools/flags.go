@@ -102,7 +102,11 @@ func (m *match) translateFlags(command string) (flags []string, err error) {
 	standard := strings.Fields(m.Default)
 	for _, f := range m.flags {
 		if f.Names == "" {
-			return nil, terminal.Usage("unknown flag: %s; `%s --help` shows the flags", f.name, command)
+			hint := FlagHints()[strings.TrimPrefix(command, "ciao ")+" "+f.name]
+			if hint != "" {
+				hint = "; use " + hint
+			}
+			return nil, terminal.Usage("unknown flag: %s%s; `%s --help` shows the flags", f.name, hint, command)
 		}
 		words, err := f.translate()
 		if err != nil {
