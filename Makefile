@@ -75,10 +75,10 @@ bat: build test-images ## Run the acceptance suite against the cluster that sing
 	@$(SUDO) bin/bat
 
 .PHONY: gate
-gate: build ## Run the acceptance suite in a throw-away VM, without root, and write bin/gate.xml
+gate: build ## Run the acceptance suite in throw-away VMs, without root, and write bin/gate.xml
 	@bin/ccloudvm setup
 	@rm -f bin/gate.xml
-	@bin/ccloudvm run --rm ciao --output /tmp/gate.xml:bin/gate.xml -- .ci/gate /tmp/gate.xml $(BAT_FLAGS)
+	@bin/bat $(if $(findstring --vms,$(BAT_FLAGS)),,--vms auto) --junit bin/gate.xml --logs bin/gate $(BAT_FLAGS)
 
 .PHONY: ciao-vm
 ciao-vm: build ## Create a development VM, bring a cluster up in it and prove that it works

@@ -81,6 +81,14 @@ func (c *Cluster) Close() { c.Operator.Close() }
 // Scale stretches a time limit for a slow machine.
 func (c *Cluster) Scale(d time.Duration) time.Duration { return scaled(d, c.TimeScale) }
 
+// Health returns a health check whose timeout follows the time scale.
+func (c *Cluster) Health(check cluster.Health) *cluster.Health {
+	if c.TimeScale > 1 { // an older cluster has no such field
+		check.Timeout = cluster.Duration(c.Scale(time.Duration(cluster.DefaultHealthTimeout)))
+	}
+	return &check
+}
+
 const letters = "bcdfghjkmnpqrstvwxz23456789"
 
 // generated matches the results of [T.Name], in our runs and in those of `singlevm verify`.

@@ -19,7 +19,7 @@ func (c *Cluster) WebServer(kind cluster.Kind, name, text string) api.CreateWork
 trap 'sleep 0.2; exit 0' TERM; busybox httpd -f -p %[3]d & wait`
 	server := c.WithBusybox(c.recipe(kind, name, fmt.Sprintf(script, name, text, WebPort)))
 	server.Requirements.VCPUs = max(server.Requirements.VCPUs, ProbeVCPUs)
-	server.Health = &cluster.Health{Port: WebPort}
+	server.Health = c.Health(cluster.Health{Port: WebPort})
 	return server
 }
 

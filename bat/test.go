@@ -18,6 +18,8 @@ type Test struct {
 	// Alone keeps other tests from running at the same time, because this one disturbs them or
 	// counts what they create.
 	Alone bool
+	// Quick includes it in `bat --quick`.
+	Quick bool
 	// Disruptive says how the test can affect other users, such as "evacuates a node". Such a test
 	// is skipped unless the cluster is disposable or [Config.Disruptive] is set.
 	Disruptive string
@@ -56,10 +58,10 @@ const (
 // Outcome is the result of a test.
 type Outcome struct {
 	Suite     string
-	Test      Test
+	Test      Test `json:"-"`
 	Status    Status
 	Reason    string // the first failure, or why it was skipped or not run
-	Cause     error  // of the first failure, if that was an error or a timeout
+	Cause     error  `json:"-"` // of the first failure, if that was an error or a timeout
 	Took      time.Duration
 	Log       []string
 	Unchecked []string // checks that the test left out, and why

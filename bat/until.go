@@ -32,7 +32,8 @@ func (t *T) Until(ctx context.Context, limit time.Duration, what string, look fu
 	t.timedOut(what, limit, saw)
 }
 
-// Poll is Until for conditions that the watch does not report. It checks ten times a second.
+// Poll is Until for conditions that the watch does not report. It checks ten times a second,
+// divided by the time scale, so that the checks leave a slow machine time for the work.
 func (t *T) Poll(ctx context.Context, limit time.Duration, what string, look func(ctx context.Context) (content bool, saw string)) {
 	ctx, cancel := context.WithTimeout(ctx, t.Cluster.Scale(limit))
 	defer cancel()
@@ -44,7 +45,7 @@ func (t *T) Poll(ctx context.Context, limit time.Duration, what string, look fun
 		if ctx.Err() == nil {
 			saw = now
 		}
-		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
+		if wait.Sleep(ctx, t.Cluster.Scale(100*time.Millisecond)) != nil {
 			t.timedOut(what, limit, saw)
 		}
 	}

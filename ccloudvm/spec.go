@@ -199,6 +199,9 @@ const PathTag = "path-"
 // ProgramsTag is the tag of the mount with [Spec.Programs].
 const ProgramsTag = "programs"
 
+// RunsVMs reports whether the workload starts VMs inside the guest.
+func (s Spec) RunsVMs() bool { return s.NeedsNestedVM || len(s.Images) > 0 }
+
 // ImageTag is the tag of the mount with an image of [Spec.Images].
 func ImageTag(name string) string { return "image-" + name }
 

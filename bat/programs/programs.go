@@ -15,6 +15,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/arch"
 )
 
+// Suite is the name of the suite that uses the images.
+const Suite = "programs"
+
 // Start is the command that runs the server in every image. It works as root and as the program's
 // user. The images also hold BusyBox and the program's client.
 const Start = "/usr/local/bin/start"

@@ -8,7 +8,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -23,6 +25,9 @@ import (
 // defaultParallel suits a small machine: tests spend most of their time waiting for the cluster.
 const defaultParallel = 4
 
+// emulatedParallel is the default in an emulated VM, whose one CPU is busy with fewer tests.
+const emulatedParallel = 2
+
 // exitInterrupted is the shell's exit code for Ctrl-C.
 const exitInterrupted = 130
 
@@ -34,18 +39,20 @@ const usage = "Run the basic acceptance tests against a live cluster"
 
 const examples = `  bat                                  # all tests that are safe on this cluster
   bat --suite smoke                    # a quick check; or select by name: --run 'network/.*IP'
+  bat --vms auto                       # on new clusters in throw-away VMs, without root
   bat --policy gate.yaml --junit results.xml   # gate a release`
 
 const description = `bat tests the cluster that ciao would use, or else the one on this machine. It needs an operator's
 certificate, and works in temporary tenants. Disruptive tests evacuate nodes and kill daemons; they
 run only on an otherwise empty singlevm cluster, or with --disruptive.
+With --vms, no selected test may be skipped. Without KVM, the default selection is then --quick.
 Exit codes: 0 passed; 1 a test or the policy failed, or nothing ran; 2 usage error or unreachable
 cluster; 130 interrupted.`
 
 // Main runs the command line and returns the exit code.
 func Main(ctx context.Context, version string, suites []bat.Suite, args []string, streams terminal.Streams) int {
 	c := &command{version: version, suites: suites, streams: streams}
-	c.connect = c.findCluster
+	c.connect, c.startCluster, c.journal, c.ccloudvm = c.findCluster, c.setUpSinglevm, followJournal, beside("ccloudvm")
 	return c.main(ctx, args)
 }
 
@@ -85,23 +92,30 @@ type command struct {
 	// connect tells note the controller's address before it calls it. In the runner's own tests it
 	// returns nil.
 	connect func(ctx context.Context, note func(name, value string)) (*bat.Cluster, error)
+	// startCluster and journal are how a worker uses its guest.
+	startCluster func(context.Context) error
+	journal      func(ctx context.Context, each func(line string))
+	ccloudvm     string // the path of that program, or ""
 
-	choice     choice
-	only       cli.StringSlice // suites
-	options    options
-	config     bat.Config
-	policyFile string
-	gated      bool // --policy was given; an empty value must not turn the gate off
-	list       bool
-	sweep      bool
-	build      bool
-	verbose    bool
-	format     string
-	files      map[string]*string // by format
-	context    string
-	directory  string
-	local      bool // --singlevm was given
-	scale      float64
+	vms         vmFlags
+	limit       time.Duration // of a test that does not ask for more
+	choice      choice
+	only        cli.StringSlice // suites
+	options     options
+	config      bat.Config
+	policyFile  string
+	gated       bool // --policy was given; an empty value must not turn the gate off
+	list        bool
+	sweep       bool
+	build       bool
+	verbose     bool
+	format      string
+	files       map[string]*string // by format
+	context     string
+	directory   string
+	local       bool // --singlevm was given
+	scale       float64
+	parallelSet bool // --parallel was given
 }
 
 func (c *command) flags() []cli.Flag {
@@ -109,6 +123,7 @@ func (c *command) flags() []cli.Flag {
 		&cli.StringFlag{Name: "run", Destination: &c.choice.pattern, Usage: "run only tests whose SUITE/NAME matches this regular `EXPRESSION`"},
 		&cli.StringSliceFlag{Name: "suite", Destination: &c.only, Usage: "run only these comma-separated `SUITES`"},
 		terminal.Repeated(&cli.StringFlag{Name: "skip", Usage: "skip tests whose SUITE/NAME matches this `EXPRESSION`; repeatable"}, &c.choice.skip),
+		&cli.BoolFlag{Name: "quick", Destination: &c.choice.quick, Usage: "run only a few tests of each suite"},
 		&cli.StringFlag{Name: "shard", Destination: &c.choice.shard, Usage: "run part `I/N` of the suites, on a cluster of its own"},
 		&cli.StringFlag{Name: "policy", Destination: &c.policyFile, Usage: "fail on every skip that this `FILE` does not allow"},
 		&cli.BoolFlag{Name: "disruptive", Destination: &c.config.Disruptive, Usage: "run disruptive tests on any cluster; its users can lose data"},
@@ -121,7 +136,7 @@ func (c *command) flags() []cli.Flag {
 		flags = append(flags, &cli.StringFlag{Name: format, Destination: c.files[format], Usage: "also write a report in " + reports[format].name + " to this `FILE`"})
 	}
 	return append(flags,
-		&cli.DurationFlag{Name: "timeout", Value: bat.DefaultTimeout, Destination: &c.options.limit, Usage: "`TIME` limit of each test; a few tests have a longer one"},
+		&cli.DurationFlag{Name: "timeout", Value: bat.DefaultTimeout, Destination: &c.limit, Usage: "`TIME` limit of each test; a few tests have a longer one"},
 		&cli.IntFlag{Name: "parallel", Value: defaultParallel, Destination: &c.options.parallel, Usage: "`NUMBER` of tests to run at a time; some always run alone"},
 		&cli.Float64Flag{Name: "time-scale", Destination: &c.scale, Usage: "multiply time limits by this `NUMBER` (default the cluster's own, or 1)"},
 		&cli.BoolFlag{Name: "verbose", Destination: &c.verbose, Usage: "also show the logs of tests that passed"},
@@ -131,6 +146,11 @@ func (c *command) flags() []cli.Flag {
 		&cli.StringFlag{Name: "backups", Destination: &c.config.Backups, Usage: "`DIRECTORY` for the tests' backups, which all nodes and this machine mount"},
 		&cli.StringFlag{Name: "context", Destination: &c.context, Action: terminal.NotEmpty("context"), Usage: "test the cluster of the context with this `NAME`"},
 		&cli.StringFlag{Name: "singlevm", Value: bat.SinglevmDirectory, Destination: &c.directory, Usage: "`DIRECTORY` of the singlevm cluster"},
+		&cli.StringFlag{Name: "vms", Destination: &c.vms.count, Action: terminal.NotEmpty("vms"), Usage: "test new clusters in this `NUMBER` of throw-away VMs, or auto"},
+		&cli.BoolFlag{Name: "keep", Destination: &c.vms.keep, Usage: "with --vms, keep each VM in which a test has failed"},
+		&cli.StringFlag{Name: "logs", Destination: &c.vms.logs, Usage: "with --vms, save their consoles and logs in this `DIRECTORY`"},
+		&cli.BoolFlag{Name: "worker", Destination: &c.vms.worker, Hidden: true},
+		&cli.BoolFlag{Name: "worker-ceph", Destination: &c.vms.ceph, Hidden: true},
 		&cli.BoolFlag{Name: "sweep", Destination: &c.sweep, Usage: "delete what killed runs left behind, and exit"},
 		&cli.BoolFlag{Name: "build-images", Destination: &c.build, Usage: "build the images of the suite programs from Debian packages, and exit"},
 	)
@@ -142,13 +162,19 @@ func (c *command) run(run *cli.Context) error {
 		return c.buildImages(ctx)
 	}
 	c.choice.suites, c.gated, c.local = c.only.Value(), run.IsSet("policy"), run.IsSet("singlevm")
+	c.parallelSet = run.IsSet("parallel")
 	if !slices.Contains(formats(), c.format) {
 		return terminal.Usage("%q is not an output format; use %s", c.format, strings.Join(formats(), ", "))
 	}
 	if c.options.parallel < 1 {
 		return terminal.Usage("--parallel must be at least 1")
 	}
+	if err := c.checkVMFlags(run); err != nil {
+		return err
+	}
 	switch {
+	case c.vms.worker:
+		return c.work(ctx)
 	case c.list:
 		return c.showPlan()
 	case c.sweep:
@@ -163,6 +189,25 @@ func (c *command) run(run *cli.Context) error {
 		}
 	}
 	return c.judge(ctx)
+}
+
+// checkVMFlags refuses the flags that need --vms, or contradict it.
+func (c *command) checkVMFlags(run *cli.Context) error {
+	if c.vms.count == "" {
+		if run.IsSet("keep") || run.IsSet("logs") {
+			return terminal.Usage("--keep and --logs are for throw-away VMs; add --vms auto, or leave them out")
+		}
+		return nil
+	}
+	if n, _ := strconv.Atoi(c.vms.count); n < 1 && c.vms.count != "auto" {
+		return terminal.Usage("--vms %s: expected auto, or a number from 1", terminal.Quote(c.vms.count))
+	}
+	for _, flag := range []string{"context", "singlevm", "sweep"} {
+		if run.IsSet(flag) {
+			return terminal.Usage("--%s is for an existing cluster, and --vms starts new ones; leave out one of them", flag)
+		}
+	}
+	return nil
 }
 
 // separateReports refuses a report that would overwrite the policy or another report.
@@ -240,7 +285,6 @@ func (c *command) findCluster(ctx context.Context, note func(name, value string)
 	if c.scale <= 0 {
 		judged.TimeScale = max(judged.TimeScale, judged.NodeTimeScale())
 	}
-	c.options.scale = judged.TimeScale
 	return judged, nil
 }
 

@@ -13,14 +13,13 @@ import (
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/sudo"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
-
-// sweepTime limits the final search for what the tests left behind.
-const sweepTime = 2 * time.Minute
 
 var (
 	errFailed      = errors.New("failed")
 	errInterrupted = errors.New("interrupted")
+	errReported    = terminal.Silent(errFailed)
 )
 
 // gate runs the tests of a plan, decides whether the run passed, and keeps the reports up to date.
@@ -31,6 +30,9 @@ type gate struct {
 	planned  []entry // the tests that the reports list
 	outcomes map[string]bat.Outcome
 	result   result
+
+	logs    string // the directory with the logs of the VMs, once they start
+	stopVMs func()
 }
 
 // judge runs the tests. Whatever happens, it writes the reports.
@@ -46,21 +48,18 @@ func (c *command) judge(ctx context.Context) error {
 	g.note("shard", c.choice.shard)
 	g.checkpoint() // replaces the reports of an earlier run
 
-	cluster, err := g.setUp(ctx)
+	targets, err := g.setUp(ctx)
 	if err != nil {
 		g.collect("the run could not start")
 		g.result.fail("Setup", err.Error())
-		return errors.Join(err, g.write())
+		return errors.Join(g.concludeVMs(err), g.write())
 	}
-	if cluster != nil {
-		defer cluster.Close()
-	}
-	g.runTests(ctx, cluster)
+	g.runTests(ctx, targets)
 	err = g.verdict(ctx)
 	if c.format == "text" {
 		fmt.Fprintln(c.streams.Out, summary(g.result.outcomes))
 	}
-	return errors.Join(err, g.write())
+	return errors.Join(g.concludeVMs(err), g.write())
 }
 
 func (g *gate) note(name, value string) {
@@ -69,10 +68,23 @@ func (g *gate) note(name, value string) {
 	}
 }
 
-func (g *gate) setUp(ctx context.Context) (cluster *bat.Cluster, err error) {
+func (g *gate) setUp(ctx context.Context) (_ []target, err error) {
+	inVMs := g.vms.count != ""
 	if g.gated {
 		if g.options.policy, err = loadPolicy(g.policyFile, g.suites); err != nil {
 			return nil, err
+		}
+	} else if inVMs { // the VMs have everything that the tests need
+		g.options.policy = &policy{file: "--vms"}
+	}
+	var h host
+	if inVMs {
+		if h, err = g.examineHost(ctx); err != nil {
+			return nil, err
+		}
+		g.choice.quick = g.choice.quick || h.emulates() && !g.gated && g.choice.isDefault()
+		if h.emulates() && !g.parallelSet {
+			g.options.parallel = emulatedParallel
 		}
 	}
 	chosen, err := g.choice.from(g.suites)
@@ -81,48 +93,51 @@ func (g *gate) setUp(ctx context.Context) (cluster *bat.Cluster, err error) {
 	}
 	all, _ := g.choice.plan(g.suites) // from has checked the flags
 	// Without a policy, nobody expects the tests that --suite and --run did not ask for.
-	g.planned = slices.DeleteFunc(all, func(e entry) bool { return !g.gated && e.excludedBy != "" && e.excludedBy != "--skip" })
-	if cluster, err = g.connect(ctx, g.note); err != nil || cluster == nil {
-		return nil, err
+	g.planned = slices.DeleteFunc(all, func(e entry) bool { return !g.gated && (e.excludedBy == "--suite" || e.excludedBy == "--run") })
+	if inVMs {
+		return g.openVMs(ctx, h, chosen)
 	}
-	for _, version := range cluster.Versions(ctx) {
-		g.note(version.Name, version.Value)
-	}
-	var tests []bat.Test
-	for _, e := range chosen {
-		tests = append(tests, e.test)
-	}
-	if err := cluster.Prepare(ctx, tests, g.building); err != nil {
-		cluster.Close()
-		return nil, err
-	}
-	return cluster, nil
+	cluster, err := g.openLocal(ctx, chosen, g.note)
+	return []target{cluster}, err
 }
 
-func (g *gate) runTests(ctx context.Context, cluster *bat.Cluster) {
-	forbidden := false
+// leftOut reports whether a flag has left out a test.
+func (g *gate) leftOut(name string) bool {
+	return slices.ContainsFunc(g.planned, func(e entry) bool { return e.name() == name && e.excludedBy != "" })
+}
+
+func (g *gate) runTests(ctx context.Context, targets []target) {
+	forbidden, slow := false, 0
 	for _, e := range g.planned {
-		if e.excludedBy != "" {
-			outcome := g.options.policy.apply(e.outcome(bat.Skipped, "left out by "+e.excludedBy))
-			forbidden = forbidden || outcome.Status == bat.Failed
+		if e.excludedBy == "" {
+			continue
+		}
+		outcome := e.outcome(bat.Skipped, "left out by "+e.excludedBy)
+		if g.gated {
+			outcome = g.options.policy.apply(outcome)
+		}
+		forbidden = forbidden || outcome.Status == bat.Failed
+		if g.outcomes[e.name()] = outcome; e.excludedBy == "--quick" && outcome.Status == bat.Skipped {
+			slow++
+		} else {
 			g.reporter.ended(outcome)
-			g.outcomes[e.name()] = outcome
 		}
 	}
 	g.checkpoint()
 	if !forbidden || !g.options.failFast {
-		run(ctx, cluster, selected(g.planned), g.options, recorder{g})
+		run(ctx, targets, selected(g.planned), g.options, recorder{g})
 	}
-	if cluster == nil {
-		return
+	for _, on := range targets {
+		problem := "Cleanup"
+		if on.lost() {
+			problem = "VM"
+		}
+		if err := on.finish(ctx); err != nil {
+			g.result.fail(problem, err.Error())
+		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.Scale(sweepTime))
-	defer cancel()
-	switch n, err := cluster.Sweep(ctx, cluster.Run); {
-	case err != nil:
-		g.result.fail("Cleanup", fmt.Sprintf("cannot delete what the tests left behind (%v); --sweep tries again", err))
-	case n > 0:
-		g.result.fail("Cleanup", fmt.Sprintf("the tests left %d tenants behind, which are now deleted", n))
+	if slow > 0 {
+		fmt.Fprintf(g.streams.Err, "This was a quick run, which left out %d of %d tests; --run . runs all.\n", slow, len(g.planned))
 	}
 }
 
@@ -155,11 +170,17 @@ func (g *gate) verdict(ctx context.Context) error {
 		g.result.fail("Finished", err.Error())
 		return err
 	}
-	g.collect("stopped by --fail-fast")
+	if g.options.failFast {
+		g.collect("stopped by --fail-fast")
+	} else {
+		g.collect("no VM was left")
+	}
 	outcomes := g.result.outcomes
 	var reasons []string
 	if failed := count(outcomes, bat.Failed); failed > 0 {
 		reasons = append(reasons, fmt.Sprintf("%d of %d tests failed: %s", failed, len(outcomes), failures(outcomes)))
+	} else if n := count(outcomes, bat.NotRun); n > 0 {
+		g.result.fail("Finished", fmt.Sprintf("%d of %d tests were not run", n, len(outcomes)))
 	} else if count(outcomes, bat.Passed) == 0 {
 		g.result.fail("Coverage", "every test was skipped, so the run proved nothing")
 	}

@@ -1,4 +1,8 @@
-// Package runner selects acceptance tests, runs them against one cluster, and writes the reports.
+// Package runner selects acceptance tests, runs them against a cluster, and writes the reports.
+//
+// With --vms, each of several throw-away VMs has a cluster, and takes the next test whenever it has
+// room. The selection, the policy and the reports stay on the host, so a guest that crashes loses
+// no result.
 //
 // Each test has tenants of its own, so several run at a time, starting in list order. VM tests run
 // one after another beside the others, because an emulated guest can use up a small machine. Tests
@@ -12,13 +16,8 @@ package runner
 
 import (
 	"context"
-	"maps"
 	"runtime"
-	"slices"
 	"sync"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
@@ -32,85 +31,72 @@ type reporter interface {
 
 // options of a run.
 type options struct {
-	limit    time.Duration // of a test that does not say otherwise
-	scale    float64
 	failFast bool
 	policy   *policy
-	parallel int // tests at a time, at least one
+	parallel int // tests at a time on each target, at least one
 }
 
 // running is a run in progress.
 type running struct {
 	options
-	judged *bat.Cluster
 	report reporter
 
-	mu       sync.Mutex          // guards what follows, and is held while reporting
-	outcomes map[int]bat.Outcome // by place in the list
-	stopped  bool                // no test begins any more
+	mu                      sync.Mutex // guards what follows, and is held while reporting
+	machines, others, alone []entry    // the tests that have not begun
+	stopped                 bool       // no test begins any more
 }
 
-// run runs the tests until the last one, the first failure if that is wanted, or the end of ctx,
-// and returns the outcomes of those that started, in list order.
-func run(ctx context.Context, judged *bat.Cluster, tests []entry, o options, report reporter) []bat.Outcome {
-	r := &running{options: o, judged: judged, report: report, outcomes: make(map[int]bat.Outcome)}
-	var machines, others, alone []int // places in the list
-	for place, e := range tests {
+// run runs the tests until the last one, the first failure if that is wanted, or the end of ctx.
+func run(ctx context.Context, targets []target, tests []entry, o options, report reporter) {
+	r := &running{options: o, report: report}
+	for _, e := range tests {
 		switch {
 		case e.alone:
-			alone = append(alone, place)
+			r.alone = append(r.alone, e)
 		case e.test.Kind == cluster.KindVM:
-			machines = append(machines, place)
+			r.machines = append(r.machines, e)
 		default:
-			others = append(others, place)
+			r.others = append(r.others, e)
 		}
 	}
-	inTurn := func(places []int) func() error {
-		return func() error {
-			for _, place := range places {
-				r.one(ctx, place, tests[place])
+	var all sync.WaitGroup
+	for _, on := range targets {
+		all.Go(func() {
+			var slots sync.WaitGroup
+			slots.Go(func() { r.drain(ctx, on, &r.machines, &r.others) })
+			for range o.parallel - 1 {
+				slots.Go(func() { r.drain(ctx, on, &r.others) })
 			}
-			return nil
+			slots.Wait()
+			r.drain(ctx, on, &r.alone)
+		})
+	}
+	all.Wait()
+}
+
+// drain runs the tests of some queues, one after another.
+func (r *running) drain(ctx context.Context, on target, queues ...*[]entry) {
+	for _, queue := range queues {
+		for e, found := r.next(ctx, on, queue); found; e, found = r.next(ctx, on, queue) {
+			outcome := r.policy.apply(on.do(ctx, e))
+			r.mu.Lock()
+			r.report.ended(outcome)
+			r.stopped = r.stopped || r.failFast && outcome.Status == bat.Failed
+			r.mu.Unlock()
 		}
 	}
-	var beside errgroup.Group // failures are outcomes, not errors
-	beside.SetLimit(max(o.parallel, 1))
-	beside.Go(inTurn(machines))
-	for _, place := range others {
-		beside.Go(inTurn([]int{place}))
-	}
-	_ = beside.Wait()
-	_ = inTurn(alone)()
-	outcomes := make([]bat.Outcome, 0, len(tests))
-	for _, place := range slices.Sorted(maps.Keys(r.outcomes)) {
-		outcomes = append(outcomes, r.outcomes[place])
-	}
-	return outcomes
 }
 
-// one runs a test, unless the run has come to its end.
-func (r *running) one(ctx context.Context, place int, e entry) {
-	if !r.begin(ctx, e) {
-		return
-	}
-	limit := max(r.limit, e.test.Timeout)
-	outcome := bat.Do(ctx, r.judged, e.suite, e.test, time.Duration(float64(limit)*max(r.scale, 1)), r.scale)
-	outcome = r.policy.apply(outcome)
+// next takes the first test of a queue, unless the run or the target has ended.
+func (r *running) next(ctx context.Context, on target, queue *[]entry) (e entry, found bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.report.ended(outcome)
-	r.outcomes[place] = outcome
-	r.stopped = r.stopped || r.failFast && outcome.Status == bat.Failed
-}
-
-func (r *running) begin(ctx context.Context, e entry) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.stopped || ctx.Err() != nil {
-		return false
+	if len(*queue) == 0 || r.stopped || ctx.Err() != nil || on.lost() {
+		return entry{}, false
 	}
+	e, *queue = (*queue)[0], (*queue)[1:]
 	r.report.began(e)
-	return true
+	return e, true
 }
 
 // Run runs the tests whose SUITE/NAME matches a pattern, for a program with its own output. It
@@ -125,7 +111,7 @@ func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern s
 	if runtime.NumCPU() == 1 {
 		parallel = 1
 	}
-	run(ctx, judged, tests, options{limit: bat.DefaultTimeout, scale: judged.TimeScale, parallel: parallel}, callback(ended))
+	run(ctx, []target{local{judged, bat.DefaultTimeout, judged.TimeScale}}, tests, options{parallel: parallel}, callback(ended))
 	return nil
 }
 

@@ -52,6 +52,18 @@ type collector struct{ names []string }
 func (c *collector) began(e entry)       { c.names = append(c.names, e.name()) }
 func (c *collector) ended(o bat.Outcome) { c.names = append(c.names, string(o.Status)) }
 
+// runLocally runs tests without a cluster, and returns their outcomes in the order of the list.
+func runLocally(ctx context.Context, tests []entry, scale float64, parallel int) (outcomes []bat.Outcome) {
+	ended := map[string]bat.Outcome{}
+	run(ctx, []target{local{limit: time.Minute, scale: scale}}, tests, options{parallel: parallel}, callback(func(o bat.Outcome) { ended[o.Name()] = o }))
+	for _, e := range tests {
+		if o, found := ended[e.name()]; found {
+			outcomes = append(outcomes, o)
+		}
+	}
+	return outcomes
+}
+
 func TestOutcomes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cleaned []string
@@ -59,7 +71,7 @@ func TestOutcomes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		outcomes := run(t.Context(), nil, tests, options{limit: time.Minute, scale: 2}, &collector{})
+		outcomes := runLocally(t.Context(), tests, 2, 1)
 		var got []string
 		for _, o := range outcomes {
 			reason, _, _ := strings.Cut(o.Reason, "\n")
@@ -96,14 +108,13 @@ func TestFirstFailureStopsARun(t *testing.T) {
 		t.Fatal(err)
 	}
 	var seen collector
-	run(t.Context(), nil, tests, options{limit: time.Minute, failFast: true}, &seen)
+	run(t.Context(), []target{local{limit: time.Minute}}, tests, options{failFast: true}, &seen)
 	if diff := cmp.Diff([]string{"bad/Fails", "failed"}, seen.names); diff != "" {
 		t.Errorf("ran (-want +got):\n%s", diff)
 	}
 }
 
-// TestSeveralAtATime checks that as many tests run at once as asked for, that some run alone, and
-// that the results are in the order of the list.
+// TestSeveralAtATime checks that as many tests run at once as asked for, and that some run alone.
 func TestSeveralAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var now, most atomic.Int32
@@ -129,7 +140,7 @@ func TestSeveralAtATime(t *testing.T) {
 		}
 		began := time.Now()
 		var names []string
-		for _, o := range run(t.Context(), nil, tests, options{limit: time.Minute, parallel: 2}, &collector{}) {
+		for _, o := range runLocally(t.Context(), tests, 1, 2) {
 			names = append(names, o.String())
 		}
 		want := []string{"one/A passed", "one/B passed", "one/C passed", "one/D passed", "two/E passed", "two/F passed"}
@@ -152,7 +163,7 @@ func TestInterruptCleansUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		slices.Reverse(tests)
-		outcomes := run(ctx, nil, tests, options{limit: time.Minute}, &collector{})
+		outcomes := runLocally(ctx, tests, 1, 1)
 		if len(outcomes) != 1 || outcomes[0].Status != bat.NotRun || outcomes[0].Reason != "interrupted" || !slices.Equal(cleaned, []string{"waited"}) {
 			t.Errorf("outcomes %v, cleaned %v", outcomes, cleaned)
 		}
@@ -220,7 +231,7 @@ func outcomesOf(t *testing.T) result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	outcomes := run(t.Context(), nil, tests, options{limit: time.Minute}, &collector{})
+	outcomes := runLocally(t.Context(), tests, 1, 1)
 	outcomes[2].Artefacts = []bat.Artefact{{Name: "nodes", Text: "]]> \x1b[2J \xff"}}
 	return result{outcomes: outcomes, properties: []bat.Property{{Name: "bat.version", Value: "v1"}}}
 }

@@ -32,7 +32,11 @@ type choice struct {
 	suites  []string // empty means all
 	skip    []string // patterns
 	shard   string   // I/N, or empty
+	quick   bool     // only the tests that are marked Quick
 }
+
+// isDefault reports whether no flag asks for particular tests.
+func (c choice) isDefault() bool { return c.pattern == "" && len(c.suites) == 0 && c.shard == "" }
 
 // plan returns all tests of the shard in order, and marks those that a flag leaves out.
 func (c choice) plan(suites []bat.Suite) ([]entry, error) {
@@ -60,6 +64,8 @@ func (c choice) plan(suites []bat.Suite) ([]entry, error) {
 			all[i].excludedBy = "--suite"
 		case !pattern.MatchString(e.name()):
 			all[i].excludedBy = "--run"
+		case c.quick && !e.test.Quick:
+			all[i].excludedBy = "--quick"
 		case skip[e.name()]:
 			all[i].excludedBy = "--skip"
 		}

@@ -27,10 +27,10 @@ import (
 
 // All returns the suites in the order in which they run: smoke first, the disruptive ones last.
 func All() []bat.Suite {
-	return []bat.Suite{
+	return markQuick([]bat.Suite{
 		smoke.Suite(), api.Suite(), tenant.Suite(), access.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
 		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(), data.Suite(), secret.Suite(),
 		programs.Suite(), network.Suite(), network.Isolation(), securitygroups.Suite(), service.Suite(), ingress.Suite(), job.Suite(),
 		data.Moves(), ceph(), recovery.Suite(), nodes.Suite(), nodes.Controllers(),
-	}
+	})
 }

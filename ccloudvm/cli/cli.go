@@ -57,7 +57,8 @@ func (c *command) app(version string) *cli.App {
 		UsageText: `  ccloudvm setup                  # once: installs what is missing
   ccloudvm create debian-12       # takes a minute or two
   ccloudvm connect                # opens a shell in it
-  ccloudvm delete debian-12`,
+  ccloudvm delete debian-12
+  ccloudvm create ciao            # a VM with a ciao cluster in it`,
 		Description: exitHelp,
 		Commands: []*cli.Command{
 			c.setup(), c.initProject(), c.up(), c.down(), c.create(), c.connect(), c.console(), c.run(), c.copy(), c.status(), c.instances(), c.start(), c.stop(), c.restart(), c.quit(),

@@ -140,7 +140,7 @@ func TestOutput(t *testing.T) {
 		t.Errorf("instances -o json: %d, %v, %q, %s", code, err, out, errs)
 	}
 	_, named, _ := call("workloads", "-f", "{{.name}}")
-	if !strings.HasPrefix(named, "alma\narch\nciao\nciao-go\ndebian-12\n") || strings.Contains(named, "_") {
+	if !strings.HasPrefix(named, "alma\narch\nciao\nciao-gate\nciao-go\ndebian-12\n") || strings.Contains(named, "_") {
 		t.Errorf("workloads by template: %q", named)
 	}
 	if _, out, _ := call("workloads", "list", "-f", "{{.name}}"); out != named {
@@ -211,12 +211,12 @@ func TestExitCodes(t *testing.T) {
 }
 
 func TestLostConnectionIsExplained(t *testing.T) {
-	for state, want := range map[ccloudvm.State]string{
-		ccloudvm.StateStopped: "; tb was stopped: start it with `ccloudvm start tb`",
-		ccloudvm.StateRunning: "; tb may be shutting down or rebooting: see `ccloudvm status tb`; if it stays unreachable, `ccloudvm console tb` opens a root shell without SSH",
+	for state, want := range map[ccloudvm.State][2]string{
+		ccloudvm.StateStopped: {"; tb was stopped", "start it with `ccloudvm start tb`"},
+		ccloudvm.StateRunning: {"; tb may be shutting down or rebooting", "see `ccloudvm status tb`; if it stays unreachable, `ccloudvm console tb` opens a root shell without SSH"},
 	} {
-		if got := afterLoss("tb", state, "ccloudvm start tb"); got != want {
-			t.Errorf("%s: %q", state, got)
+		if fact, advice := afterLoss("tb", state, "ccloudvm start tb"); [2]string{fact, advice} != want {
+			t.Errorf("%s: %q, %q", state, fact, advice)
 		}
 	}
 }

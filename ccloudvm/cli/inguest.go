@@ -132,7 +132,7 @@ func sessionError(ctx context.Context, m *instance.Manager, name string, err err
 	var exit *guest.ExitError
 	switch {
 	case errors.Is(err, guest.ErrShell):
-		return ccloudvm.GuestError(err, "%v; %s", err, instance.ConsoleHint(name))
+		return ccloudvm.GuestError(err, "%v%s", err, m.Hint(name, instance.ConsoleHint(name)))
 	case errors.As(err, &exit):
 		return terminal.Silent(err)
 	case err != nil && ctx.Err() == nil:
@@ -170,7 +170,8 @@ func whyLost(ctx context.Context, m *instance.Manager, name string, err error) s
 		}
 		select {
 		case <-ctx.Done():
-			return afterLoss(name, state, m.StartCommand(name))
+			fact, advice := afterLoss(name, state, m.StartCommand(name))
+			return fact + m.Hint(name, advice)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -202,9 +203,10 @@ func (c *command) handOver(ctx context.Context, cmd *guest.Command) (restore fun
 }
 
 // afterLoss explains a lost connection to a guest that has not crashed.
-func afterLoss(name string, state ccloudvm.State, start string) string {
+func afterLoss(name string, state ccloudvm.State, start string) (fact, advice string) {
 	if state == ccloudvm.StateStopped || state == ccloudvm.StateSuspended {
-		return fmt.Sprintf("; %s was %s: start it with `%s`", name, state, start)
+		return fmt.Sprintf("; %s was %s", name, state), "start it with `" + start + "`"
 	}
-	return fmt.Sprintf("; %s may be shutting down or rebooting: see `ccloudvm status %[1]s`; if it stays unreachable, %s", name, instance.ConsoleHint(name))
+	return "; " + name + " may be shutting down or rebooting",
+		"see `ccloudvm status " + name + "`; if it stays unreachable, " + instance.ConsoleHint(name)
 }

@@ -31,6 +31,7 @@ type throwaway struct {
 	project.Options
 	on, trust  bool
 	from, part string
+	console    string
 	outputs    []string
 }
 
@@ -39,6 +40,7 @@ func (t *throwaway) flags() []cli.Flag {
 		&cli.BoolFlag{Name: "rm", Destination: &t.on, Usage: "use a new VM, and delete it afterwards"},
 		terminal.Repeated(&cli.StringFlag{Name: "output", Usage: "copy the guest's `PATH` here in the end, or PATH:TARGET"}, &t.outputs),
 		&cli.BoolFlag{Name: "keep", Destination: &t.Request.Keep, Usage: "keep the VM after a failure"},
+		&cli.StringFlag{Name: "console", Destination: &t.console, Usage: "save the guest's console in this `FILE`"},
 		copyFlag(&t.Options), t.timeoutFlag(), trustFlag(&t.trust),
 		&cli.StringFlag{Name: "machine", Destination: &t.part, Usage: "`NAME` of one of the project's machines"},
 		t.diskFlag(),
@@ -106,6 +108,12 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 	if err != nil {
 		return err
 	}
+	console := m.Layout.ConsoleLog(req.Name)
+	saved, err := saveConsole(console, t.console)
+	if err != nil {
+		release()
+		return err
+	}
 	ctx, stop := untilHangup(run.Context)
 	defer stop()
 	limited, cancel := t.limit(ctx)
@@ -117,6 +125,9 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 	began := err == nil
 	if began {
 		err = c.foreground(limited, m, req.Name, cmd, s)
+		if errors.Is(err, guest.ErrLost) && t.console == "" && !req.Keep {
+			c.showConsoleTail(console)
+		}
 	}
 	if err != nil && errors.Is(context.Cause(limited), context.DeadlineExceeded) && !errors.Is(err, ccloudvm.ErrTimeout) {
 		err = ccloudvm.TimeoutError("timed out after %v; raise --timeout", t.timeout)
@@ -127,6 +138,9 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 	ended := c.endOnce(context.WithoutCancel(ctx), m, req.Name, req.Keep && err != nil && ctx.Err() == nil)
 	if ended == nil { // otherwise the supervisor or the next command tries again
 		release()
+	}
+	if lost := saved(); lost != nil {
+		ended = errors.Join(ended, ccloudvm.HostError("cannot save the console", lost))
 	}
 	return c.firstFailure(err, ended)
 }
@@ -193,7 +207,11 @@ func (c *command) endOnce(ctx context.Context, m *instance.Manager, name string,
 	if r, err := m.Record(name); err == nil && r.Throwaway.Owner == "" {
 		return nil // its failed creation has said that it is kept
 	} else if err == nil && keep {
-		c.say("%s was kept: open a shell with `ccloudvm connect %[1]s`, and remove it with `ccloudvm delete %[1]s`.", name)
+		look := "open a shell with `ccloudvm connect " + name + "`"
+		if i, err := m.Get(ctx, name); err == nil && i.State != ccloudvm.StateRunning {
+			look = "read its console with `ccloudvm logs " + name + "`, boot it with `ccloudvm start " + name + "`"
+		}
+		c.say("%s was kept: %s, and remove it with `ccloudvm delete %[1]s`.", name, look)
 		return m.Keep(ctx, name)
 	}
 	fetched, err := m.Dispose(ctx, name)

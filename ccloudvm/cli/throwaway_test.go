@@ -26,6 +26,7 @@ func TestThrowawayRefusals(t *testing.T) {
 		"--rm --copy debian-12":                                     "git init",
 		"--rm --output . debian-12":                                 "a directory of its own",
 		"--rm --output a:/absent/a debian-12":                       "create that directory",
+		"--rm --console /absent/log debian-12":                      "an existing directory",
 		"--rm --allow a.test debian-12":                             "begin one with --egress",
 		"--rm --egress @nmp debian-12":                              "@npm",
 		"--rm --secret KEY=a.test debian-12":                        "only a sandbox",
@@ -97,6 +98,13 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 	if p.onHost("grep failed r/log; grep late late"); len(left()) > 0 {
 		t.Fatalf("%q are left", left())
 	}
+	const crash = "echo c | sudo tee /proc/sysrq-trigger"
+	once(exitConnection, crash)
+	if !strings.Contains(p.said, "Kernel panic") || strings.Contains(p.said, "ccloudvm logs") || strings.Contains(p.said, "ccloudvm start") {
+		t.Errorf("after a panic: %s", p.said)
+	}
+	once(exitConnection, crash, "--console", "console.log")
+	p.onHost("grep 'Kernel panic' console.log")
 	once(1, "touch kept; false", "--keep")
 	p.must("run", "--", "ls", "kept")
 	p.must("delete")

@@ -139,7 +139,7 @@ func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Laye
 	if err != nil {
 		return nil, false, ccloudvm.HostError("cannot choose an accelerator", err)
 	}
-	shape, err := c.draft.Shape(instance.LimitNesting(ctx, c.ProberFor(r.Spec), accelerator, r.Spec))
+	shape, err := c.draft.Shape(instance.LimitNesting(accelerator, r.Spec))
 	if err != nil {
 		return nil, false, err
 	}

@@ -11,13 +11,10 @@ import (
 
 func TestJudgeNesting(t *testing.T) {
 	off := qemu.Nesting{Problem: "it is off", Fix: "modprobe"}
-	if warning, err := judgeNesting(off, qemu.KVM, false); err != nil || !strings.Contains(warning, "`modprobe`") {
+	if warning, err := judgeNesting(off, false); err != nil || !strings.Contains(warning, "`modprobe`") {
 		t.Errorf("a workload that can do without: %q, %v", warning, err)
 	}
-	if _, err := judgeNesting(off, qemu.KVM, true); !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "`modprobe`") {
+	if _, err := judgeNesting(off, true); !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "`modprobe`") {
 		t.Errorf("a workload that needs it: %v", err)
-	}
-	if warning, err := judgeNesting(qemu.Nesting{Problem: "it is faulty"}, qemu.TCG, true); err != nil || !strings.Contains(warning, "faulty") {
-		t.Errorf("the same under emulation: %q, %v", warning, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
@@ -15,8 +16,17 @@ type Plan struct {
 	// QEMU is the instance's command line. It may be incomplete: a base image that has not been
 	// fetched yet may come with its own kernel.
 	QEMU []string `json:"qemu"`
+	Host Host     `json:"host"`
 
 	Warnings workload.Problems `json:"-"`
+}
+
+// Host says how this machine would run the instance, and how much room it has.
+type Host struct {
+	Accelerator   qemu.Kind `json:"accelerator"`
+	NeedsMiB      int       `json:"needs_memory_mib"` // the guest's and QEMU's own
+	FreeMemoryMiB int       `json:"free_memory_mib"`
+	FreeDiskMiB   int       `json:"free_disk_mib"`
 }
 
 // holder is an image store that can look up an image without fetching it.
@@ -55,6 +65,11 @@ func Preview(ctx context.Context, m *instance.Manager, req instance.CreateReques
 	if err != nil {
 		return plan, ccloudvm.HostError("cannot choose an accelerator", err)
 	}
-	plan.QEMU, err = m.CommandLine(r, instance.LimitNesting(ctx, m.ProberFor(r.Spec), accelerator, r.Spec))
+	plan.Host = Host{Accelerator: accelerator.Kind, NeedsMiB: r.Spec.VM.MemMiB + accelerator.OverheadMiB(r.Spec.VM.MemMiB)}
+	_, plan.Host.FreeMemoryMiB = instance.HostMemory()
+	if plan.Host.FreeDiskMiB, err = m.Layout.FreeMiB(); err != nil {
+		return plan, ccloudvm.HostError("cannot use the state directory", err)
+	}
+	plan.QEMU, err = m.CommandLine(r, instance.LimitNesting(accelerator, r.Spec))
 	return plan, err
 }

@@ -117,7 +117,7 @@ func (p *provisioning) follow(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return p.interrupted(ctx)
 		case !p.booted && waited > boot:
-			return ccloudvm.TimeoutError("the guest did not answer within %v; allow more with --timeout, or create it with --keep and see `ccloudvm logs %s`", boot, p.name)
+			return ccloudvm.TimeoutError("the guest did not answer within %v; allow more with --timeout, or keep the VM with --keep to read its console", boot)
 		case waited > whole:
 			return ccloudvm.TimeoutError("the set-up timed out after %v%s; allow more with --timeout", whole, p.where())
 		}
@@ -360,7 +360,7 @@ func (p *provisioning) lost() error {
 	}
 	switch {
 	case run.Broken != "":
-		return ccloudvm.GuestError(nil, "%s; create it with --keep and see `ccloudvm logs %s`", run.Broken, p.name)
+		return ccloudvm.GuestError(nil, "%s; keep the VM with --keep to read its console", run.Broken)
 	case p.begun && run.ShutDown():
 		return errOff
 	case !run.Ended.IsZero():

@@ -56,7 +56,9 @@ func (m *Manager) loadRunning(name string) (*Record, Run, error) {
 	}
 	if _, running := m.process(name); !running {
 		text := fmt.Sprintf("%s is not running: start it with `%s`", name, m.StartCommand(name))
-		if gone := r.Orphaned(); gone != "" {
+		if r.Throwaway.owned() {
+			text = name + " is not running"
+		} else if gone := r.Orphaned(); gone != "" {
 			text = name + " is not running, and " + gone
 		}
 		return nil, Run{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: text}
@@ -98,9 +100,9 @@ func (m *Manager) dialReporting(ctx context.Context, r *Record, limit time.Durat
 	expired := limited.Err() != nil
 	cancel()
 	cause := <-hopeless
-	remedy := ConsoleHint(r.Name)
-	if !r.Complete { // a failed creation deletes the instance
-		remedy = "after `create --keep`, " + remedy
+	remedy := r.Hint(ConsoleHint(r.Name))
+	if remedy == "" {
+		remedy = "; with --keep, the VM stays, and `ccloudvm console` opens a root shell in it"
 	}
 	switch {
 	case err == nil:
@@ -113,14 +115,14 @@ func (m *Manager) dialReporting(ctx context.Context, r *Record, limit time.Durat
 		return nil, diagnosed{guestError(err, "%s", fullBeforeLogin(r))}
 	case errors.Is(err, guest.ErrRefused):
 		return nil, diagnosed{guestError(err, "%s refuses your SSH key for the user %s: check AllowUsers, AllowGroups and DenyUsers "+
-			"in its sshd configuration, the user's login shell, and ~%[2]s/.ssh/authorized_keys with the permissions of its directories (the key is in %s.pub); %s",
+			"in its sshd configuration, the user's login shell, and ~%[2]s/.ssh/authorized_keys with the permissions of its directories (the key is in %s.pub)%s",
 			r.Name, r.User, filepath.Join(m.Layout.State, keyFile), remedy)}
 	case expired && watch.panics.Last != "":
-		return nil, diagnosed{guestError(err, "%s does not boot: %s; see `ccloudvm logs %[1]s`", r.Name, watch.panics.Last)}
+		return nil, diagnosed{guestError(err, "%s does not boot: %s%s", r.Name, watch.panics.Last, r.logsHint())}
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case expired:
-		return nil, &ccloudvm.Error{Class: ccloudvm.ErrTimeout, Cause: err, Text: fmt.Sprintf("%s accepted no login within %v: %v; %s", r.Name, limit, err, remedy)}
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrTimeout, Cause: err, Text: fmt.Sprintf("%s accepted no login within %v: %v%s", r.Name, limit, err, remedy)}
 	}
-	return nil, guestError(err, "cannot log in to %s: %v; %s", r.Name, err, remedy)
+	return nil, guestError(err, "cannot log in to %s: %v%s", r.Name, err, remedy)
 }

@@ -44,16 +44,16 @@ func (w *bootWatch) run(ctx context.Context) error {
 		hopeless := false
 		for _, line := range w.console.Lines() {
 			if w.record.Complete && guest.InEmergency(line) {
-				return guestError(nil, "%s has booted into emergency mode, usually because of an entry in /etc/fstab; %s", name, ConsoleHint(name))
+				return guestError(nil, "%s has booted into emergency mode, usually because of an entry in /etc/fstab%s", name, w.record.Hint(ConsoleHint(name)))
 			}
 			w.read(line)
 			hopeless = w.panics.Add(line) || hopeless
 		}
 		switch ended := !run.Ended.IsZero(); {
 		case hopeless || ended && w.panics.Last != "":
-			return guestError(nil, "%s does not boot: %s; see `ccloudvm logs %[1]s`", name, w.panics.Last)
+			return guestError(nil, "%s does not boot: %s%s", name, w.panics.Last, w.record.logsHint())
 		case ended && (w.record.Complete || !run.ShutDown()): // a set-up may end with a shutdown
-			return guestError(nil, "%s stopped before it accepted a login: %s; see `ccloudvm logs %[1]s`", name, run.How)
+			return guestError(nil, "%s stopped before it accepted a login: %s%s", name, run.How, w.record.logsHint())
 		}
 		w.progress(run, time.Now())
 	}

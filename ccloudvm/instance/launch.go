@@ -91,9 +91,9 @@ func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan err
 			if again, readErr := m.Layout.run(name); readErr == nil && again.ID == id && (again.Failure != "" || !again.Started.IsZero()) {
 				continue // it wrote the file between our read and its exit
 			}
-			return run, hostError("the supervisor of "+name+" exited immediately (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
+			return run, hostError("the supervisor of "+name+" exited immediately"+m.Hint(name, "see `ccloudvm logs --supervisor "+name+"`"), orUnknown(err))
 		case <-limit.C:
-			return run, timeoutError("QEMU did not start within %v: see `ccloudvm logs --supervisor %s`", within, name)
+			return run, timeoutError("QEMU did not start within %v%s", within, m.Hint(name, "see `ccloudvm logs --supervisor "+name+"`"))
 		case <-ctx.Done():
 			return run, context.Cause(ctx)
 		case <-tick.C:

@@ -159,16 +159,16 @@ func derive(f facts) (ccloudvm.State, string) {
 	case f.alive && f.statusErr != nil && f.suspended:
 		return ccloudvm.StateUnresponsive, "QEMU is not responding during a suspend or resume: wait, because `ccloudvm quit` discards the saved memory"
 	case f.alive && f.statusErr != nil:
-		return ccloudvm.StateUnresponsive, "QEMU is not responding: `ccloudvm quit` ends it"
+		return ccloudvm.StateUnresponsive, "QEMU is not responding" + f.record.Hint("`ccloudvm quit` ends it")
 	case f.alive && f.status == qemu.Off:
 		return ccloudvm.StateStopped, shutDown
 	case f.alive && f.status == qemu.InternalError:
-		return ccloudvm.StateFailed, internalError
+		return ccloudvm.StateFailed, f.record.withRemedy(internalError)
 	case f.alive && (f.status == qemu.IOError || f.run.Warning != ""):
 		// on a full disk the supervisor cannot record its warning
-		return ccloudvm.StateUnresponsive, cmp.Or(f.run.Warning, diskTrouble(qemu.BlockIOError{NoSpace: true}))
+		return ccloudvm.StateUnresponsive, f.record.withRemedy(cmp.Or(f.run.Warning, hostDiskFull))
 	case f.alive && f.status == qemu.Panicked:
-		return ccloudvm.StateFailed, panicked
+		return ccloudvm.StateFailed, f.record.withRemedy(panicked)
 	case f.alive && !f.supervised:
 		return ccloudvm.StateRunning, "its supervisor was killed: `ccloudvm start` gives it a new one"
 	case f.stoppedPID != 0:
@@ -180,11 +180,11 @@ func derive(f facts) (ccloudvm.State, string) {
 	case f.suspended:
 		return ccloudvm.StateSuspended, "run `ccloudvm resume` to continue"
 	case !f.run.Ended.IsZero():
-		return ccloudvm.StateStopped, f.run.How
+		return ccloudvm.StateStopped, f.record.withRemedy(f.run.How)
 	case f.run.Failure != "":
 		return ccloudvm.StateStopped, f.run.Failure
 	case !f.run.Started.IsZero() && !f.supervised: // a live supervisor is about to record the exit
-		return ccloudvm.StateFailed, "QEMU and its supervisor were killed, or the host went down: start it again"
+		return ccloudvm.StateFailed, "QEMU and its supervisor were killed, or the host went down" + f.record.Hint("start it again")
 	}
 	return ccloudvm.StateStopped, ""
 }

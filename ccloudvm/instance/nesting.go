@@ -1,22 +1,21 @@
 package instance
 
 import (
-	"context"
-
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/internal/arch"
 )
 
-// LimitNesting returns the accelerator that a workload boots with. It disables nested KVM if QEMU's
-// emulation of it is faulty, unless the workload requires it.
-func LimitNesting(ctx context.Context, p qemu.Prober, a qemu.Accelerator, spec ccloudvm.Spec) qemu.Accelerator {
-	if a.Kind == qemu.KVM || spec.NeedsNestedVM || !arch.Of(a.Arch).PC {
-		return a
-	}
-	if n := p.Nesting(ctx, a.Kind); n.Problem != "" {
+// LimitNesting returns the accelerator that a workload boots with. An emulated guest gets either
+// nested KVM or parallel CPUs, because together they crash it (ADR 135).
+func LimitNesting(a qemu.Accelerator, spec ccloudvm.Spec) qemu.Accelerator {
+	switch {
+	case a.Kind == qemu.KVM || !arch.Of(a.Arch).PC || spec.VM.CPUs == 1:
+	case !spec.RunsVMs():
 		a = a.WithoutNesting()
-		a.Reason += " The guest has no KVM, because " + n.Problem + "."
+	case !a.OneThread:
+		a.OneThread = true
+		a.Reason += " The guest's CPUs share one core, so that it can run VMs safely."
 	}
 	return a
 }

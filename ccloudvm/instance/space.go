@@ -81,5 +81,8 @@ func growCommand(r *Record) string {
 
 // fullBeforeLogin is the advice for a booting guest that complains of a full disk on its console.
 func fullBeforeLogin(r *Record) string {
+	if r.Throwaway.owned() {
+		return r.Name + " reports a full disk: pass a larger --disk"
+	}
 	return fmt.Sprintf("%s reports a full disk: run `%s`, or delete files; %s", r.Name, growCommand(r), ConsoleHint(r.Name))
 }

@@ -114,7 +114,7 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 	if s.record.Complete { // otherwise the events record the progress of the set-up
 		os.Remove(s.layout.file(s.record.Name, eventsFile))
 	}
-	accelerator = LimitNesting(ctx, s.prober, accelerator, s.record.Spec)
+	accelerator = LimitNesting(accelerator, s.record.Spec)
 	p, err := s.boot(ctx, accelerator, nil)
 	var failed *qemu.StartError
 	if errors.As(err, &failed) && failed.Aborted() && accelerator.Kind == qemu.KVM && s.record.Accelerator != "kvm" {
@@ -122,7 +122,7 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 			return p, err
 		}
 		accelerator.Reason = "Emulation (TCG) is used: QEMU aborted with KVM (" + failed.Status + ")."
-		accelerator = LimitNesting(ctx, s.prober, accelerator, s.record.Spec)
+		accelerator = LimitNesting(accelerator, s.record.Spec)
 		p, err = s.boot(ctx, accelerator, nil)
 	}
 	if err != nil {
@@ -353,9 +353,11 @@ func (s *supervisor) end(ctx context.Context, m *qemu.Monitor) {
 // shutDown is the reason when a guest ended by itself.
 const shutDown = "the guest shut down"
 
-const panicked = "the guest's kernel panicked; `ccloudvm logs` shows its console, and `ccloudvm start` boots it again"
+const panicked = "the guest's kernel panicked"
 
-const internalError = "the guest crashed: QEMU reported an internal error; `ccloudvm start` boots it again"
+const internalError = "the guest crashed: QEMU reported an internal error"
+
+const hostDiskFull = "the host's disk is full and the guest is paused: free some space"
 
 // event handles one event of QEMU. It returns how the guest ended if the event says so.
 func (s *supervisor) event(e qemu.Event) string {
@@ -394,7 +396,7 @@ func notify(c chan<- struct{}) {
 
 func diskTrouble(e qemu.BlockIOError) string {
 	if e.NoSpace {
-		return "the host's disk is full and the guest is paused: free some space, then run `ccloudvm start` to continue"
+		return hostDiskFull
 	}
 	return fmt.Sprintf("I/O error on the guest's disk %s (%s): %s", e.Device, e.Operation, e.Text)
 }

@@ -27,7 +27,8 @@ type Accelerator struct {
 
 	// OneThread makes TCG run all vCPUs on one host thread. With a thread for each, QEMU before 8.1
 	// can keep a stale translation of code that another vCPU has patched. Linux patches itself
-	// while it runs, and then hangs or panics.
+	// while it runs, and then hangs or panics. In every version, parallel vCPUs also corrupt the
+	// state of nested virtualisation (ADR 135).
 	OneThread bool `json:"one_thread,omitempty"`
 
 	// Reason says in one sentence why this accelerator was chosen, for users to read.

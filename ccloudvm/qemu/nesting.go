@@ -18,16 +18,14 @@ type Nesting struct {
 	Fix     string // a command that removes the problem, if there is one
 }
 
-// Nesting examines nested virtualisation under an accelerator.
-func (p Prober) Nesting(ctx context.Context, kind Kind) Nesting {
+// Nesting examines nested virtualisation under an accelerator. An emulated guest also needs
+// [Accelerator.OneThread] to use it safely.
+func (p Prober) Nesting(_ context.Context, kind Kind) Nesting {
 	if a := arch.Of(p.Arch); !a.PC {
 		return Nesting{Problem: a.Name + " guests have no nested KVM"}
 	}
 	if kind == KVM {
 		return kvmNesting(os.DirFS("/sys/module"))
-	}
-	if version := p.racyEmulator(ctx); version != "" {
-		return Nesting{Problem: "nested KVM can crash a guest that QEMU " + version + " emulates"}
 	}
 	return Nesting{}
 }
@@ -49,8 +47,7 @@ func kvmNesting(modules fs.FS) Nesting {
 }
 
 // racyEmulator returns QEMU's version if it can keep stale translations of patched code, and
-// otherwise "". 8.1 fixed that ("accel/tcg: Always lock pages before translation"). Guests of 7.2
-// have also panicked while a nested VM booted.
+// otherwise "". 8.1 fixed that ("accel/tcg: Always lock pages before translation").
 func (p Prober) racyEmulator(ctx context.Context) string {
 	binary, err := p.binary()
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/bat"
+	"github.com/ciaocloud/ciao/bat/programs"
 	"github.com/ciaocloud/ciao/cluster"
 )
 
@@ -19,7 +20,7 @@ var kinds = []struct {
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	suite := bat.Suite{Name: "programs", Summary: "PostgreSQL, nginx, Redis and Java, as containers and as processes (after `bat --build-images`)"}
+	suite := bat.Suite{Name: programs.Suite, Summary: "PostgreSQL, nginx, Redis and Java, as containers and as processes (after `bat --build-images`)"}
 	for _, p := range all {
 		for _, kind := range kinds {
 			suite.Tests = append(suite.Tests, bat.Test{

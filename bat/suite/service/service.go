@@ -39,7 +39,7 @@ trap 'sleep 0.2; exit 0' TERM; httpd -f -p 8080 -h /tmp/www & wait`
 // apply applies a manifest with the service web, and waits for its update.
 func apply(ctx context.Context, t *bat.T, tenant *bat.Tenant, script string, count int, update map[string]any) bat.Said {
 	web := t.Cluster.Container("web", script)
-	web.Requirements.VCPUs, web.Drain, web.Health = bat.ProbeVCPUs, cluster.StartFirst, &cluster.Health{Port: 8080, Path: "/"}
+	web.Requirements.VCPUs, web.Drain, web.Health = bat.ProbeVCPUs, cluster.StartFirst, t.Cluster.Health(cluster.Health{Port: 8080, Path: "/"})
 	manifest, err := json.Marshal(map[string]any{
 		"name":      "shop",
 		"workloads": []any{web},

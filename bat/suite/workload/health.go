@@ -16,8 +16,8 @@ func health(ctx context.Context, t *bat.T) {
 	check := func(name string, h cluster.Health, breaks, reason string) func() {
 		return func() {
 			workload := t.Recipe(name, server)
-			h.Interval, h.Retries, h.StartPeriod = cluster.MinHealthInterval, 1, cluster.Duration(bat.LaunchTime)
-			workload.Health = &h
+			h.Interval, h.Retries, h.StartPeriod = cluster.MinHealthInterval, 1, cluster.Duration(t.Cluster.Scale(bat.LaunchTime))
+			workload.Health = t.Cluster.Health(h)
 			ready := tenant.Await(ctx, []api.Instance{tenant.Launch(ctx, workload, name)}, bat.LaunchTime, client.Ready)
 			_, err := tenant.Shell(ctx, ready[0], breaks)
 			t.Need(err, "break %s", name)
