@@ -8,13 +8,14 @@ import (
 )
 
 var (
-	// projectName matches values that cannot be a port, not even a mistyped one such as 80:8O or 80/tpc.
+	// projectName matches values that cannot be a port, not even a mistyped one such as 80:8O or
+	// 80/tpc.
 	projectName = lazyregexp.New(`^[\w.-]*\pL[^:]*$`)
 	portMapping = lazyregexp.New(`^[\d.:\[\]-]+:\d[\d-]*(/\w+)?$`)
 )
 
-// ResolveFlag is terminal.Hints.Resolve. ciao accepts a flag anywhere on the line, but Docker Compose
-// gives -p and -v one meaning before the subcommand, and another after it.
+// ResolveFlag is terminal.Hints.Resolve. ciao accepts a flag anywhere on the line, but Docker
+// Compose gives -p and -v one meaning before the subcommand, and another after it.
 func ResolveFlag(f terminal.Typed) (string, error) {
 	switch subcommand, isCompose := strings.CutPrefix(f.Command, "compose "); {
 	case !isCompose:
