@@ -19,7 +19,7 @@ const collectScript = `[ -e "$1" ] || { echo "the guest has no $1 (wildcards are
 [ ! -d "$1" ] || exec tar --create --hard-dereference --directory "$1" .
 cd -- "$(dirname -- "$1")" && exec tar --create --dereference --transform='s,.*,file,' -- "$(basename -- "$1")"`
 
-// Skipped counts the links and special files that [Client.Collect] did not copy.
+// Skipped counts the links, special files and .git directories that [Client.Collect] did not copy.
 type Skipped struct {
 	Count int
 	First string // relative to the source
@@ -27,7 +27,8 @@ type Skipped struct {
 
 // Collect copies a file or a directory of an untrusted guest to the path target within root. source
 // is relative to dir. It copies only regular files and directories, and follows no link on the
-// host, where the guest may have made one through a mount.
+// host, where the guest may have made one through a mount. It leaves out each .git, whose
+// configuration and hooks the host's git would run.
 func (c *Client) Collect(ctx context.Context, dir, source string, root *os.Root, target string) (Skipped, error) {
 	var skipped Skipped
 	reader, writer := io.Pipe()
@@ -66,10 +67,11 @@ func placeAll(r io.Reader, root *os.Root, target, base string, skipped *Skipped)
 			name = base
 		}
 		placed := path.Join(target, path.Clean("/"+name))
-		switch h.Typeflag {
-		case tar.TypeDir:
+		switch folded := strings.ToLower(path.Clean("/" + name)); { // some file systems ignore case
+		case strings.Contains(folded, "/.git/"): // its directory is counted
+		case h.Typeflag == tar.TypeDir && path.Base(folded) != ".git":
 			err = inDirectory(root, placed, func(*os.Root) error { return nil })
-		case tar.TypeReg:
+		case h.Typeflag == tar.TypeReg && path.Base(folded) != ".git":
 			err = inDirectory(root, path.Dir(placed), func(dir *os.Root) error { return replace(dir, path.Base(placed), t, h.FileInfo().Mode()&0o755|0o600) })
 		default:
 			skipped.Count, skipped.First = skipped.Count+1, cmp.Or(skipped.First, name)

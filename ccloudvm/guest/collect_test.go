@@ -17,6 +17,7 @@ func TestCollectWritesOnlyBelowItsTarget(t *testing.T) {
 		{"file into a directory", "echo new >guest/r; mkdir host/out", "r", "", "host/out/r:new"},
 		{"link to a file", "echo new >guest/a; ln -s a guest/r", "r", "", "host/out:new"},
 		{"links in the guest", links + "ln -s ../../host/precious guest/r/l; ln guest/r/a guest/r/hard; mkfifo guest/r/p", "r", "", "host/out/a:new host/out/hard:new"},
+		{"repositories", links + "mkdir -p guest/r/.git/hooks guest/r/d; echo new | tee guest/r/.git/config guest/r/d/.git", "r", "", "host/out/a:new"},
 		{"other files stay", links + "mkdir host/out; echo mine >host/out/b", "r", "", "host/out/a:new host/out/b:mine"},
 		{"link in the place of a file", links + "mkdir host/out; ln -s ../precious/a host/out/a", "r", "", "host/out/a:new"},
 		{"link in the place of the target", links + "ln -s precious host/out", "r", "is a link", ""},
@@ -37,7 +38,7 @@ func TestCollectWritesOnlyBelowItsTarget(t *testing.T) {
 			require.NoError(t, err)
 			defer root.Close()
 			skipped, err := dialHere(t, dir).Collect(t.Context(), dir+"/guest", c.source, root, "out")
-			if want := strings.Fields(shell(`[ ! -d guest/r ] || find guest/r -type l,p -printf '%P\n'`)); skipped.Count != len(want) || len(want) > 0 && !slices.Contains(want, skipped.First) {
+			if want := strings.Fields(shell(`[ ! -d guest/r ] || find guest/r \( -type l,p -o -name .git \) -printf '%P\n'`)); skipped.Count != len(want) || len(want) > 0 && !slices.Contains(want, skipped.First) {
 				t.Errorf("skipped %+v, want %q", skipped, want)
 			}
 			if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
