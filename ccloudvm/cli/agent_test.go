@@ -144,4 +144,12 @@ git add .; git -c user.name=a -c user.email=a@example.com commit -qm first; echo
 		t.Error("a throw-away VM does not name its work")
 	}
 	typed(`git show "$(git branch -r --format '%(refname)' --list '*/ccloudvm-edits'):fixed" | grep more; ! grep more fixed`)
+
+	d.must("up")
+	d.must("run", "--", "sh", "-c", "git init -q service; echo draft >service/plan")
+	if code, _ := d.call("", "delete"); code != exitState || !strings.Contains(d.said, d.dir+"/service/plan") || !strings.Contains(d.said, "ccloudvm delete --fetch app") {
+		t.Errorf("delete with work in another repository: exit code %d: %s", code, d.said)
+	}
+	d.must("delete", "--fetch")
+	typed(`git show app/ccloudvm-service-edits:plan | grep draft`)
 }

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"strings"
+
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
@@ -8,14 +10,26 @@ import (
 )
 
 func (c *command) delete() *cli.Command {
-	var force bool
+	var force, fetch bool
 	which := several{question: "Delete %s, including all disk contents and snapshots?"}
 	return &cli.Command{
 		Name: "delete", Aliases: []string{"rm"}, ArgsUsage: "[NAME…]", Usage: "Delete instances and all their data",
 		UsageText: "  ccloudvm delete vm1 vm2", BashComplete: c.completeInstance,
-		Flags: []cli.Flag{which.flag(), &cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Destination: &force, Usage: "also discard work in a copy that you have not fetched"}},
+		Flags: []cli.Flag{
+			which.flag(),
+			&cli.BoolFlag{Name: "fetch", Destination: &fetch, Usage: "first fetch all work in a copy, even if it is uncommitted"},
+			&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Destination: &force, Usage: "also discard work in a copy that you have not fetched"},
+		},
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
-			if !force {
+			if fetch {
+				refs, err := m.Fetch(run.Context, name)
+				if err != nil {
+					return err
+				}
+				if len(refs) > 0 {
+					c.say("%s: its work was fetched as %s", name, terminal.Printable(strings.Join(refs, ", ")))
+				}
+			} else if !force {
 				if err := m.CheckFetched(run.Context, name); err != nil {
 					return err
 				}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -133,6 +134,9 @@ func (c *creation) load(ctx context.Context) error {
 		return err
 	}
 	w := c.workload
+	if top := c.request.Copy; top != "" && !slices.Contains(w.Spec.Packages, "git-lfs") && gitcopy.UsesLFS(ctx, top) {
+		w.Spec.Packages = append(slices.Clip(w.Spec.Packages), "git-lfs")
+	}
 	return errors.Join(c.Check(w.Spec.VM), c.CheckSecrets(w.Spec.VM.Egress, c.request.Overrides.Secrets), c.checkPrograms(), c.dryRun(), c.checkNested(ctx))
 }
 

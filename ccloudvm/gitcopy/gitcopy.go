@@ -1,6 +1,7 @@
 // Package gitcopy gives a guest a clone of a checkout instead of a mount, and takes its work back
 // through a git remote (ADR 130). Of the host's directory it changes only that remote's
-// configuration and refs. The guest is not trusted: its answers are ids and names, never paths.
+// configuration and refs. The guest is not trusted: the host runs git in no directory that it
+// names, and reads a file that it names only to compare a hash, and only inside the checkout.
 package gitcopy
 
 import (
@@ -58,7 +59,10 @@ func explain(err error, stderr io.Writer) error {
 }
 
 func git(ctx context.Context, dir string, args ...string) (string, error) {
-	cmd := command(ctx, dir, args...)
+	return output(command(ctx, dir, args...))
+}
+
+func output(cmd *exec.Cmd) (string, error) {
 	out, err := cmd.Output()
 	return strings.TrimSuffix(string(out), "\n"), explain(err, cmd.Stderr)
 }
@@ -73,7 +77,7 @@ func (c *Copy) inGuest(ctx context.Context, g Guest, input io.Reader, function s
 	var complaint guest.Tail
 	err = g.Run(ctx, guest.Command{Argv: slices.Concat([]string{"sh", "-c", script, "copy", function, c.GuestDir}, args), Stdin: input, Stdout: &out, Stderr: &complaint})
 	if err == nil && out.Truncated {
-		err = errors.New("the guest's repository has too many branches")
+		err = errors.New("the guest's repository has too many refs or changes")
 	}
-	return strings.TrimSpace(out.String()), cmp.Or(context.Cause(ctx), explain(err, &complaint))
+	return strings.TrimSuffix(out.String(), "\n"), cmp.Or(context.Cause(ctx), explain(err, &complaint))
 }

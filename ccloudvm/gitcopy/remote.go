@@ -2,13 +2,11 @@ package gitcopy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -64,81 +62,8 @@ func (c *Copy) Unregister(ctx context.Context, url string) {
 	}
 	_ = c.configure(ctx, "--remove-section", "remote."+c.Remote)
 	for _, ref := range c.refs(ctx, c.Remote) {
-		if c.reaches(ctx, ref, "--branches", "--tags") {
+		if other, err := git(ctx, c.Dir, "rev-list", "--max-count=1", ref, "--not", "--branches", "--tags", "--"); err == nil && other == "" {
 			_, _ = git(ctx, c.Dir, "update-ref", "--no-deref", "-d", ref)
 		}
 	}
-}
-
-// reaches reports whether the host has a commit in the history of some refs.
-func (c *Copy) reaches(ctx context.Context, commit string, refs ...string) bool {
-	other, err := git(ctx, c.Dir, slices.Concat([]string{"rev-list", "--max-count=1", commit, "--not"}, refs, []string{"--"})...)
-	return err == nil && other == ""
-}
-
-// Work is what only the guest has.
-type Work struct {
-	Branches []string
-	Loose    string // describes work that is on no branch, if there is any
-
-	rescues []string // the arguments of keep in copy.sh
-}
-
-var stateLine = lazyregexp.New(`^(branch|stash|detached|edits) ([0-9a-f]{40,64}) ?(\S*)$`)
-
-// Unfetched compares the guest's copy with the host's repository.
-func (c *Copy) Unfetched(ctx context.Context, g Guest) (w Work, err error) {
-	if _, err := git(ctx, c.Dir, "rev-parse", "--git-dir"); err != nil {
-		return w, err
-	}
-	state, err := c.inGuest(ctx, g, nil, "state", c.Sent)
-	if err != nil {
-		return w, err
-	}
-	loose := map[string]string{"stash": "a stash", "detached": "a detached commit", "edits": "an uncommitted change"}
-	for line := range strings.Lines(state) {
-		found := stateLine.FindStringSubmatch(strings.TrimSuffix(line, "\n"))
-		if found == nil {
-			return w, errors.New("the guest's git gives an unexpected answer")
-		}
-		switch kind, id, more := found[1], found[2], found[3]; {
-		case kind != "edits" && c.reaches(ctx, id, "--all"):
-		case kind == "branch":
-			w.Branches = append(w.Branches, more)
-		default:
-			name := "ccloudvm-" + kind
-			for n := 2; slices.Contains(w.rescues, name); n++ {
-				name = fmt.Sprint("ccloudvm-", kind, "-", n)
-			}
-			w.Loose, w.rescues = loose[kind], append(w.rescues, name, id, more)
-		}
-	}
-	return w, nil
-}
-
-// Rescue puts the guest's loose work on branches, and fetches all branches that the host lacks. It
-// returns their names on the host.
-func (c *Copy) Rescue(ctx context.Context, g Guest) (refs []string, err error) {
-	w, err := c.Unfetched(ctx, g)
-	if err != nil || len(w.Branches)+len(w.rescues) == 0 {
-		return nil, err
-	}
-	if len(w.rescues) > 0 {
-		if _, err := c.inGuest(ctx, g, nil, "keep", w.rescues...); err != nil {
-			return nil, err
-		}
-	}
-	if _, err := git(ctx, c.Dir, "fetch", "--quiet", "--no-write-fetch-head", "--no-auto-gc", "--no-recurse-submodules", "--", c.Remote); err != nil {
-		return nil, err
-	}
-	for triple := range slices.Chunk(w.rescues, 3) {
-		w.Branches = append(w.Branches, triple[0])
-	}
-	fetched := c.refs(ctx, c.Remote)
-	for _, branch := range w.Branches {
-		if refs = append(refs, c.Remote+"/"+branch); !slices.Contains(fetched, "refs/remotes/"+c.Remote+"/"+branch) {
-			return nil, fmt.Errorf("git has not fetched the branch %q", branch)
-		}
-	}
-	return refs, nil
 }

@@ -88,14 +88,10 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 		return nil // a broken instance can be deleted
 	}
 	refuse := func(format string, args ...any) error {
-		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(format, args...) + ", or discard that with `ccloudvm delete --force " + name + "`"}
+		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(format, args...) + ", or discard the work with `ccloudvm delete --force " + name + "`"}
 	}
 	var work gitcopy.Work
-	if _, running := m.process(name); !running {
-		m.Waiting.say(Message, "starting %s, to look for work that you have not fetched", name)
-		_, err = m.Start(ctx, name, Overrides{}, nil)
-	}
-	if err == nil {
+	if err = m.startCopy(ctx, name); err == nil {
 		err = m.withCopy(ctx, r, func(ctx context.Context, client *guest.Client) (err error) {
 			work, err = r.Copy.Unfetched(ctx, client)
 			return err
@@ -104,12 +100,36 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 	switch {
 	case err != nil:
 		return refuse("cannot tell whether %s has work that you have not fetched (%v): fix that", name, err)
-	case work.Loose != "":
-		return refuse("%s has %s in %s: commit that on a branch there and run `git fetch %s`", name, work.Loose, r.Copy.GuestDir, r.Copy.Remote)
-	case len(work.Branches) > 0:
-		return refuse("%s has commits on %q that this host lacks: run `git fetch %s` in %s", name, work.Branches[0], r.Copy.Remote, r.Copy.Dir)
+	case len(work) == 0:
+		return nil
+	case work.OnBranches():
+		return refuse("%s has work that this host lacks (%s): run `git fetch %s` in %s", name, work, r.Copy.Remote, r.Copy.Dir)
 	}
-	return nil
+	return refuse("%s has work that this host lacks (%s): keep it with `ccloudvm delete --fetch %[1]s`", name, work)
+}
+
+// Fetch fetches all work in an instance's copy, and returns the host's refs that have it. It starts
+// a stopped instance.
+func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err error) {
+	r, err := m.load(name)
+	if err != nil || r.Copy == nil || !r.Complete {
+		return nil, nil // a broken instance can be deleted
+	}
+	if err = m.startCopy(ctx, name); err == nil {
+		refs, err = m.rescue(ctx, r)
+	}
+	if err != nil {
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("cannot fetch the work in %s (%v): fix that, or discard the work with `ccloudvm delete --force %[1]s`", name, err)}
+	}
+	return refs, nil
+}
+
+func (m *Manager) startCopy(ctx context.Context, name string) (err error) {
+	if _, running := m.process(name); !running {
+		m.Waiting.say(Message, "starting %s, to look for work that you have not fetched", name)
+		_, err = m.Start(ctx, name, Overrides{}, nil)
+	}
+	return err
 }
 
 // rescue fetches all work in an instance's copy, and returns the host's refs that have it.

@@ -78,7 +78,7 @@ func (m *Manager) Dispose(ctx context.Context, name string) (fetched []string, e
 		}
 		if fetched, err = m.rescue(ctx, r); err != nil {
 			_, halted := m.halt(ctx, name, qemu.Limits{Powerdown: m.StopLimit(name), Quit: quitLimit})
-			text := "cannot fetch the work in " + name + ", so it is stopped and kept: " + err.Error() + "; `ccloudvm delete --force " + name + "` discards it"
+			text := "cannot fetch the work in " + name + ", so it is stopped and kept: " + err.Error() + "; `ccloudvm delete --fetch " + name + "` tries again, and `ccloudvm delete --force " + name + "` discards it"
 			return nil, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, halted, m.Keep(ctx, name))
 		}
 	}
