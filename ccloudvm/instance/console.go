@@ -18,9 +18,6 @@ func ConsoleHint(name string) string {
 	return "`ccloudvm console " + name + "` opens a root shell without SSH"
 }
 
-// deviceLimit is how long systemd waits for a device in /etc/fstab. There is no console until then.
-const deviceLimit = 90 * time.Second
-
 // Console connects to a new root shell in a running guest (ADR 92), and calls use with it.
 func (m *Manager) Console(ctx context.Context, name string, use func(net.Conn) error) error {
 	return m.console(ctx, name, commandSocket, m.Waiting, use)
@@ -37,7 +34,8 @@ func (m *Manager) console(ctx context.Context, name, socket string, report Repor
 		return monitor.RemoveChannels(ctx, false)
 	})
 	stop := report.after(2*loginPatience, "waiting for the console of "+name+", which may still be booting: see `ccloudvm logs "+name+"`")
-	shell, err := m.awaitShell(ctx, name, socket, deviceLimit+run.Stretch(sshLimit))
+	// There is no console while systemd waits for a device in /etc/fstab.
+	shell, err := m.awaitShell(ctx, name, socket, unitTimer+run.Stretch(sshLimit))
 	stop()
 	if err != nil {
 		return err

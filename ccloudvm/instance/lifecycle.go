@@ -16,8 +16,7 @@ import (
 const (
 	quitLimit    = 5 * time.Second  // from quit to QEMU's end
 	destroyLimit = 60 * time.Second // for removing an instance, its QEMU included
-	// for a guest to shut down by itself, with hardware virtualisation
-	stopLimit = 15 * time.Second
+	stopLimit    = 15 * time.Second // for the work of a shutdown, with hardware virtualisation
 )
 
 // Start boots a stopped instance and returns when it accepts logins and its per_boot commands have
@@ -229,7 +228,8 @@ func (m *Manager) change(ctx context.Context, r *Record, o Overrides) error {
 }
 
 // Stop presses the guest's power button, and ends it by force after limit. It returns which of the
-// two worked. A suspended guest is resumed first, so that it shuts down cleanly.
+// two worked. A suspended guest is resumed first, so that it shuts down cleanly. If ctx ends, the
+// guest keeps its power.
 func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
 	held, r, err := m.take(ctx, name, "stop")
 	if err != nil {
@@ -247,13 +247,54 @@ func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (q
 			return "", err
 		}
 	}
-	return m.halt(ctx, name, qemu.Limits{Powerdown: limit, Quit: quitLimit})
+	return m.shutDown(ctx, name, limit)
+}
+
+// shutDown is Stop for an instance that is locked and not suspended.
+func (m *Manager) shutDown(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
+	off := false
+	if monitor, err := qemu.Dial(ctx, m.socket(name, commandSocket)); err == nil {
+		off = awaitPowerOff(ctx, monitor, name, limit, m.Waiting)
+		monitor.Close()
+	}
+	if !off && ctx.Err() != nil {
+		m.Waiting.say(Message, "%s may still be shutting down; `ccloudvm quit %[1]s` cuts its power", name)
+		return "", context.Cause(ctx)
+	}
+	how, err := m.halt(context.WithoutCancel(ctx), name, qemu.Limits{Quit: quitLimit})
+	if off {
+		how = qemu.PowerOff
+	}
+	return how, err
+}
+
+// stopProgressEvery is the interval of the messages about a slow shutdown.
+const stopProgressEvery = 15 * time.Second
+
+// awaitPowerOff presses the power button until the guest is off, and reports whether that happened
+// within limit. It does not wait for a guest that is paused or has crashed.
+func awaitPowerOff(ctx context.Context, monitor *qemu.Monitor, name string, limit time.Duration, report Report) bool {
+	began, next := time.Now(), stopProgressEvery
+	for waited := time.Duration(0); waited < limit; waited = time.Since(began) {
+		if status, err := monitor.Status(ctx); err != nil || status != qemu.Running {
+			return status == qemu.Off
+		}
+		if waited >= next {
+			report.say(Message, "waiting for %s to shut down (%v of %v); to cut its power, press Ctrl-C and run `ccloudvm quit %[1]s`", name, next, limit)
+			next += stopProgressEvery
+		}
+		if monitor.PowerOff(ctx, min(pressEvery, limit-waited)) {
+			return true
+		}
+	}
+	report.say(Message, "warning: %s did not shut down within %v, so its power is cut", name, limit)
+	return false
 }
 
 // StopLimit returns how long an instance's guest may take to shut down.
 func (m *Manager) StopLimit(name string) time.Duration {
 	run, _ := m.Layout.run(name)
-	return stretch(run.Accelerator, stopLimit)
+	return run.StopLimit()
 }
 
 // Quit ends QEMU at once, as if the power were cut. A suspended guest loses its saved memory.

@@ -30,7 +30,7 @@ type Manager struct {
 	// Alias, unless it is nil, translates the name that Resolve is given, which may be empty.
 	Alias func(m *Manager, name string) (string, error)
 
-	// Waiting, if set, is told why Enter, Console or Edit takes long.
+	// Waiting, if set, is told why Enter, Console, Edit or Stop takes long.
 	Waiting Report
 
 	Log *slog.Logger

@@ -118,6 +118,15 @@ func waitForLine(ctx context.Context, path string, pattern *regexp.Regexp) bool 
 	}
 }
 
+// Timers in a guest. They run in real time, so limits add them without stretching.
+const (
+	unitTimer = 90 * time.Second // systemd waits this long for a unit or a device
+)
+
+// StopLimit returns how long the guest may take to shut down. It allows for two units in a row that
+// systemd has to kill.
+func (r Run) StopLimit() time.Duration { return r.Stretch(stopLimit) + 2*unitTimer }
+
 // Limits of a boot with hardware virtualisation; emulation gets ten times as much.
 const (
 	bootLimit  = 90 * time.Second // generous, because the host may be busy

@@ -59,7 +59,7 @@ func (p Process) ask(ctx context.Context, socket string, l Limits) (How, bool) {
 	}
 	defer m.Close()
 	how := Quit
-	if l.Powerdown > 0 && m.powerOff(ctx, l.Powerdown) {
+	if l.Powerdown > 0 && m.PowerOff(ctx, l.Powerdown) {
 		how = PowerOff
 	}
 	if !p.Alive() {
@@ -80,8 +80,9 @@ func (p Process) ask(ctx context.Context, socket string, l Limits) (How, bool) {
 	return how, p.Wait(ctx) == nil
 }
 
-// powerOff presses the power button and waits until the guest is off or QEMU gone.
-func (m *Monitor) powerOff(ctx context.Context, limit time.Duration) bool {
+// PowerOff presses the power button, and reports whether the guest is off or QEMU is gone within
+// limit.
+func (m *Monitor) PowerOff(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if s, err := m.Status(ctx); err != nil {
