@@ -189,6 +189,9 @@ func (c *creation) bootCopy(ctx context.Context, _ *layer.Layer) error {
 // hardware virtualisation.
 const wakeLimit = 20 * time.Second
 
+// leaseTimer is how long wake.sh waits for a new DHCP lease, whatever the accelerator.
+const leaseTimer = time.Minute
+
 // wake resumes the guest from the layer's RAM snapshot. The guest still has the original's
 // identity, and gets its own over SSH.
 func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
@@ -199,7 +202,7 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	if err != nil {
 		return err
 	}
-	limited, cancel := context.WithTimeoutCause(ctx, run.Stretch(wakeLimit), ccloudvm.TimeoutError("the guest does not answer with its new identity"))
+	limited, cancel := context.WithTimeoutCause(ctx, run.Stretch(wakeLimit)+leaseTimer, ccloudvm.TimeoutError("the guest does not answer with its new identity"))
 	defer cancel()
 	c.phases.say(instance.PhaseNote, "%s", run.Accelerator.Reason)
 	client, err := c.becomeItself(limited, from.Memory)

@@ -15,7 +15,7 @@ func (c *creation) loginShell(ctx context.Context) error {
 	if err != nil || shell == "" || shell == "/bin/bash" {
 		return err
 	}
-	client, err := c.draft.Dial(ctx, c.guest.run.Stretch(sshLimit))
+	client, err := c.draft.Dial(ctx, c.guest.run.LoginLimit())
 	if err != nil {
 		return err
 	}

@@ -17,12 +17,6 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Limits of a first boot with hardware virtualisation; emulation gets ten times as much.
-const (
-	bootLimit = 90 * time.Second // until cloud-init reports
-	sshLimit  = 20 * time.Second // until a guest that is set up accepts a login
-)
-
 // pollEvery is the interval at which files that other processes write are read.
 const pollEvery = 100 * time.Millisecond
 
@@ -104,7 +98,7 @@ func (p *provisioning) follow(ctx context.Context) error {
 	p.booted = false
 	started := time.Now()
 	p.began = cmp.Or(p.began, started)
-	boot, whole := instance.Limit(ctx, p.run.Stretch(bootLimit)), instance.Limit(ctx, p.run.Stretch(bootLimit+instance.SetUpLimit))
+	boot, whole := instance.Limit(ctx, p.run.BootLimit()), instance.Limit(ctx, p.run.BootLimit()+instance.SetUpLimit)
 	for {
 		if p.read() {
 			return p.verdict(ctx)

@@ -42,11 +42,11 @@ func TestProvisioning(t *testing.T) {
 			[]string{"phase provisioning", "say bye"}},
 		{"it shut down before", []guest.Report{report("message", "@cloud-init")}, instance.Run{Ended: time.Unix(1, 0), How: "the guest shut down"}, 0, ccloudvm.ErrGuest, "the guest shut down", []string{"phase cloud-init"}},
 		{"disk full", nil, instance.Run{Warning: "the host's disk is full"}, 0, ccloudvm.ErrHost, "full", nil},
-		{"never answers", nil, instance.Run{}, 0, ccloudvm.ErrTimeout, "did not answer within 1m30s", nil},
-		{"never finishes", []guest.Report{report("task", "Install everything")}, instance.Run{}, 0, ccloudvm.ErrTimeout, `timed out after 21m30s in the task "Install everything"`, []string{"begin Install everything"}},
+		{"never answers", nil, instance.Run{}, 0, ccloudvm.ErrTimeout, "did not answer within 3m30s", nil},
+		{"never finishes", []guest.Report{report("task", "Install everything")}, instance.Run{}, 0, ccloudvm.ErrTimeout, `timed out after 4h3m30s in the task "Install everything"`, []string{"begin Install everything"}},
 		{"the user's limit", []guest.Report{report("task", "one")}, instance.Run{}, time.Minute, ccloudvm.ErrTimeout, "raise --timeout", []string{"begin one"}},
-		{"the user's limit is longer than the default", []guest.Report{report("task", "one")}, instance.Run{}, 22 * time.Minute, ccloudvm.ErrTimeout, "raise --timeout", []string{"begin one"}},
-		{"and than that of a boot", nil, instance.Run{}, 2 * time.Minute, ccloudvm.ErrTimeout, "timed out while booting", nil},
+		{"the user's limit is longer than the default", []guest.Report{report("task", "one")}, instance.Run{}, 5 * time.Hour, ccloudvm.ErrTimeout, "raise --timeout", []string{"begin one"}},
+		{"and than that of a boot", nil, instance.Run{}, 4 * time.Minute, ccloudvm.ErrTimeout, "timed out while booting", nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -48,7 +48,7 @@ func (c *creation) settle(ctx context.Context, run instance.Run) error {
 		defer client.Close()
 	}
 	if err == nil {
-		err = c.finish(running, client, run, result)
+		err = c.finish(running, client, result)
 	}
 	if errors.Is(err, instance.ErrCut) && wait.Sleep(running, 10*pollEvery) != nil { // time to notice a shutdown
 		return context.Cause(running)
@@ -58,9 +58,9 @@ func (c *creation) settle(ctx context.Context, run instance.Run) error {
 
 // cloudInitEnded logs in, waits until cloud-init has finished this boot, and returns its result.
 func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest.Client, []byte, error) {
-	limit := run.Stretch(bootLimit + sshLimit) // from the end of one boot to that of the next
+	limit := run.StopLimit() + run.LoginLimit() // from the end of one boot to that of the next
 	if c.resumed {
-		limit += run.Stretch(instance.SetUpLimit) // it may still be running the commands
+		limit += instance.SetUpLimit // it may still be running the commands
 	}
 	limit = instance.Limit(ctx, limit)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError(
@@ -90,16 +90,16 @@ func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest
 }
 
 // finish completes the set-up of a guest whose cloud-init has finished.
-func (c *creation) finish(ctx context.Context, client *guest.Client, run instance.Run, result []byte) error {
-	limited, cancel := withSetUpLimit(ctx, run)
+func (c *creation) finish(ctx context.Context, client *guest.Client, result []byte) error {
+	limited, cancel := withSetUpLimit(ctx)
 	defer cancel()
 	if err := c.modules(limited, client, result); err != nil {
 		return err
 	}
-	if err := c.rest(ctx, client, run); err != nil {
+	if err := c.rest(ctx, client); err != nil {
 		return err
 	}
-	ctx, cancel = withSetUpLimit(ctx, run)
+	ctx, cancel = withSetUpLimit(ctx)
 	defer cancel()
 	if tools := c.record.Spec.Tools; tools != nil {
 		c.phases.begin(toolsPhase)

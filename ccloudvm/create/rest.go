@@ -78,18 +78,18 @@ func failures(result []byte) ([]string, error) {
 }
 
 // withSetUpLimit returns the context for one stage of a set-up.
-func withSetUpLimit(ctx context.Context, run instance.Run) (context.Context, context.CancelFunc) {
-	limit := instance.Limit(ctx, run.Stretch(instance.SetUpLimit))
+func withSetUpLimit(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := instance.Limit(ctx, instance.SetUpLimit)
 	return context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("the set-up timed out after %v; allow more with --timeout", limit))
 }
 
 // rest runs the workload's remaining commands.
-func (c *creation) rest(ctx context.Context, client *guest.Client, run instance.Run) error {
+func (c *creation) rest(ctx context.Context, client *guest.Client) error {
 	if !c.guest.cut() {
 		return nil
 	}
 	if c.guest.deferred {
-		if err := c.copyShares(ctx, client, run); err != nil {
+		if err := c.copyShares(ctx, client); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func (c *creation) rest(ctx context.Context, client *guest.Client, run instance.
 		}
 	}
 	c.guest.through = false
-	limited, cancel := withSetUpLimit(ctx, run)
+	limited, cancel := withSetUpLimit(ctx)
 	defer cancel()
 	status := 0
 	err = c.guest.during(func() error {
@@ -137,8 +137,8 @@ func (c *creation) rest(ctx context.Context, client *guest.Client, run instance.
 
 // copyShares copies the shares into a guest without 9p, and renders the commands again, because
 // templates tell copies from mounts.
-func (c *creation) copyShares(ctx context.Context, client *guest.Client, run instance.Run) error {
-	ctx, cancel := withSetUpLimit(ctx, run)
+func (c *creation) copyShares(ctx context.Context, client *guest.Client) error {
+	ctx, cancel := withSetUpLimit(ctx)
 	defer cancel()
 	if err := c.draft.Share(ctx, client, c.phases.pass); err != nil {
 		return err

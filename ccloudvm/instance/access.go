@@ -46,7 +46,11 @@ func (m *Manager) Enter(ctx context.Context, name string) (*guest.Client, error)
 	if err != nil {
 		return nil, err
 	}
-	return m.dialReporting(ctx, r, run.Stretch(sshLimit), m.Waiting)
+	limit := run.Stretch(sshLimit)
+	if !run.Woken && run.Accepted.IsZero() { // it may still be waiting for its network
+		limit += max(0, onlineTimer-time.Since(run.Started)).Round(time.Second)
+	}
+	return m.dialReporting(ctx, r, limit, m.Waiting)
 }
 
 func (m *Manager) loadRunning(name string) (*Record, Run, error) {

@@ -26,7 +26,7 @@ func (m *Manager) runCommands(ctx context.Context, r *Record, booted bool, repor
 	if err != nil {
 		return err
 	}
-	limit := Limit(ctx, run.Stretch(SetUpLimit))
+	limit := Limit(ctx, SetUpLimit)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit,
 		timeoutError("the per_instance and per_boot commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
 	defer cancel()

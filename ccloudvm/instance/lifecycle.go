@@ -103,7 +103,7 @@ func (m *Manager) FinishStart(ctx context.Context, name string, report Report) e
 
 // afterLaunch waits for a login, and gives the guest its networks, settings and mounts.
 func (m *Manager) afterLaunch(ctx context.Context, r *Record, run Run, suspended bool, report Report) error {
-	client, err := m.dialReporting(ctx, r, Limit(ctx, run.Stretch(bootLimit+sshLimit)), report)
+	client, err := m.dialReporting(ctx, r, Limit(ctx, run.LoginLimit()), report)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,8 @@ const (
 	// noProxyStamp stands for an empty proxyNote, also in proxy.yaml.
 	noProxyStamp = "none"
 
-	// settingsLimit allows for a restart of Docker, with hardware virtualization.
+	// settingsLimit allows for a restart of Docker, with hardware virtualization. Its containers
+	// may need a unitTimer more to stop.
 	settingsLimit = 45 * time.Second
 	// peerLimit is how long a peer that does not answer may delay a start.
 	peerLimit = 10 * time.Second
@@ -207,7 +208,7 @@ func (d *Draft) FollowHost(ctx context.Context, client *guest.Client, report Rep
 	}
 	if client == nil {
 		run, _ := d.Run()
-		if client, err = d.Dial(ctx, run.Stretch(bootLimit+sshLimit)); err != nil {
+		if client, err = d.Dial(ctx, run.LoginLimit()); err != nil {
 			return err
 		}
 		defer client.Close()
@@ -244,7 +245,7 @@ func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Recor
 	var said string
 	note, err := m.note(r, added)
 	if err == nil {
-		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit), func(ctx context.Context) (err error) {
+		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit)+unitTimer, func(ctx context.Context) (err error) {
 			said, err = m.applyProxy(ctx, client, r, note, resumed)
 			return err
 		})

@@ -116,7 +116,8 @@ const (
 	ProvisioningPhase = "provisioning"
 )
 
-// Stretch scales a limit that suits hardware virtualisation to the run's accelerator.
+// Stretch scales a limit that suits hardware virtualisation to the run's accelerator. Use it only
+// for the processor's work: timers, the network and the disk are no faster with KVM.
 func (r Run) Stretch(limit time.Duration) time.Duration { return stretch(r.Accelerator, limit) }
 
 // booted reports whether the guest has probably finished booting.

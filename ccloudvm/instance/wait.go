@@ -118,18 +118,28 @@ func waitForLine(ctx context.Context, path string, pattern *regexp.Regexp) bool 
 	}
 }
 
+// Limits of a guest's work with hardware virtualisation; see [Run.Stretch].
+const (
+	bootLimit = 90 * time.Second // generous, because the host may be busy
+	sshLimit  = 20 * time.Second // until a guest that has booted accepts a login
+)
+
 // Timers in a guest. They run in real time, so limits add them without stretching.
 const (
-	unitTimer = 90 * time.Second // systemd waits this long for a unit or a device
+	unitTimer   = 90 * time.Second  // systemd waits this long for a unit or a device
+	onlineTimer = 120 * time.Second // systemd-networkd-wait-online delays cloud-init and sshd this long
 )
+
+// SetUpLimit bounds a workload's commands. It is not stretched, because downloads are no faster
+// with KVM.
+const SetUpLimit = 4 * time.Hour
+
+// BootLimit returns how long the guest may take until cloud-init reports.
+func (r Run) BootLimit() time.Duration { return r.Stretch(bootLimit) + onlineTimer }
+
+// LoginLimit returns how long the guest may take to boot and to accept a login.
+func (r Run) LoginLimit() time.Duration { return r.BootLimit() + r.Stretch(sshLimit) }
 
 // StopLimit returns how long the guest may take to shut down. It allows for two units in a row that
 // systemd has to kill.
 func (r Run) StopLimit() time.Duration { return r.Stretch(stopLimit) + 2*unitTimer }
-
-// Limits of a boot with hardware virtualisation; emulation gets ten times as much.
-const (
-	bootLimit  = 90 * time.Second // generous, because the host may be busy
-	SetUpLimit = 20 * time.Minute // for a workload's commands
-	sshLimit   = 20 * time.Second // until a guest that has booted accepts a login
-)

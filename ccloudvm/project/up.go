@@ -41,8 +41,8 @@ type Options struct {
 	Run func(ctx context.Context, name string, cmd guest.Command) error
 }
 
-// stepLimit bounds a command, an installation and the wait for another up, also under emulation.
-const stepLimit = 10 * instance.SetUpLimit
+// stepLimit bounds a command, an installation and the wait for another up.
+const stepLimit = instance.SetUpLimit
 
 func limited(ctx context.Context, what string) (context.Context, context.CancelFunc) {
 	limit := instance.Limit(ctx, stepLimit)
