@@ -56,7 +56,7 @@ func maxOpenFiles() int {
 
 // tryVirtiofs returns why this user cannot serve a mount with virtiofsd, or nil.
 func tryVirtiofs(ctx context.Context, m ccloudvm.Mount) error {
-	cmd, err := virtiofsd(ctx, qemu.Share{Path: m.Path, ReadOnly: m.ReadOnly})
+	d, err := newVirtiofsd(ctx, qemu.Share{Path: m.Path, ReadOnly: m.ReadOnly})
 	if err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func tryVirtiofs(ctx context.Context, m ccloudvm.Mount) error {
 		return fmt.Errorf("virtiofs needs a `ulimit -Hn` of at least %d", minOpenFiles)
 	}
 	var said bytes.Buffer
-	cmd.Stderr, cmd.WaitDelay = &said, time.Second
-	connection, err := connectVirtiofsd(cmd)
+	d.cmd.Stderr, d.cmd.WaitDelay = &said, time.Second
+	connection, err := d.start()
 	if err == nil {
 		return connection.Close()
 	}
@@ -79,17 +79,21 @@ func tryVirtiofs(ctx context.Context, m ccloudvm.Mount) error {
 	return err
 }
 
-// findVirtiofsd returns the path of a virtiofsd that has the options that we use.
-func findVirtiofsd(ctx context.Context) (string, error) {
+// findVirtiofsd returns the path of a virtiofsd. It prefers a recent one, which has the options
+// that version 1.13 added.
+func findVirtiofsd(ctx context.Context) (path string, recent bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for _, program := range []string{"virtiofsd", "/usr/libexec/virtiofsd", "/usr/lib/virtiofsd"} {
 		help, _ := exec.CommandContext(ctx, program, "--help").Output()
 		if bytes.Contains(help, []byte("--translate-uid")) && bytes.Contains(help, []byte("--readonly")) {
-			return program, nil
+			return program, true
+		}
+		if path == "" && bytes.Contains(help, []byte("--shared-dir")) { // QEMU's former daemon lacks it
+			path = program
 		}
 	}
-	return "", errors.New("virtiofs needs virtiofsd 1.13 or later")
+	return path, false
 }
 
 // startMachine starts QEMU, and a daemon for each of its virtiofs shares.
@@ -160,35 +164,55 @@ func (s *supervisor) checkVirtiofsd(ctx context.Context, monitor *qemu.Monitor) 
 // daemon exits when that is closed, so it lives as long as QEMU has the device, whatever happens to
 // this process and its terminal.
 func startVirtiofsd(ctx context.Context, s qemu.Share, name string, log *os.File) (*os.File, error) {
-	cmd, err := virtiofsd(ctx, s)
+	d, err := newVirtiofsd(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	cmd.Stderr = log
-	inOwnScope(ctx, cmd, name)
-	connection, err := withStopSignalsBlocked(func() (*os.File, error) { return connectVirtiofsd(cmd) })
+	d.cmd.Stderr = log
+	inOwnScope(ctx, d.cmd, name)
+	connection, err := d.start()
 	if err != nil {
 		return nil, fmt.Errorf("%w; see `ccloudvm logs --supervisor %s`", err, name)
 	}
 	return connection, nil
 }
 
-// virtiofsd returns the command that serves a share.
-func virtiofsd(ctx context.Context, s qemu.Share) (*exec.Cmd, error) {
-	program, err := findVirtiofsd(ctx)
-	if err != nil {
-		return nil, err
+// virtiofsd is the daemon of one share, before it starts.
+type virtiofsd struct {
+	cmd    *exec.Cmd
+	squash bool // it cannot translate owners by itself
+}
+
+func newVirtiofsd(ctx context.Context, s qemu.Share) (virtiofsd, error) {
+	program, recent := findVirtiofsd(ctx)
+	switch {
+	case program == "":
+		return virtiofsd{}, errors.New("virtiofs needs virtiofsd 1.10 or later")
+	case s.ReadOnly && !recent:
+		return virtiofsd{}, errors.New("a read-only virtiofs mount needs virtiofsd 1.13 or later")
 	}
 	cmd := exec.Command(program, fmt.Sprint("--fd=", firstExtraFD), "--shared-dir="+s.Path, "--sandbox=namespace", "--cache=auto", "--log-level=error")
 	if s.ReadOnly {
 		cmd.Args = append(cmd.Args, "--readonly")
 	}
-	if os.Geteuid() != 0 { // otherwise the guest's other users, as in containers, could create no files
+	rootless := os.Geteuid() != 0
+	if rootless && recent { // otherwise the guest's other users, as in containers, could create no files
 		const squash = "--translate-%s=squash-guest:0:%d:%d"
 		cmd.Args = append(cmd.Args, fmt.Sprintf(squash, "uid", os.Geteuid(), uint32(math.MaxUint32)), fmt.Sprintf(squash, "gid", os.Getegid(), uint32(math.MaxUint32)))
 	}
 	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Setsid: true}
-	return cmd, nil
+	return virtiofsd{cmd, rootless && !recent}, nil
+}
+
+// start starts the daemon, and returns its connection.
+func (d virtiofsd) start() (*os.File, error) {
+	start := func() (*os.File, error) {
+		return withStopSignalsBlocked(func() (*os.File, error) { return connectVirtiofsd(d.cmd) })
+	}
+	if d.squash {
+		return withOwnersSquashed(start)
+	}
+	return start()
 }
 
 // connectVirtiofsd starts a daemon, and returns its connection once it answers from its sandbox.
