@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/templates"
 )
 
 // A sandbox is an instance with an egress allow-list, whose supervisor is its proxy (ADR 96).
@@ -45,6 +46,16 @@ func confine(n *qemu.UserNet, dir, sockets string) {
 		Address: egress.Address,
 		Command: []string{filepath.Join(dir, handOverFile), HandOverCommand, filepath.Join(sockets, egressSocket)},
 	}
+}
+
+// skipDNSWait keeps a sandbox's boot from waiting for a DNS server. It uses a credential, because
+// the seed's network configuration counts only at the first boot, and an edit can make a sandbox
+// later. systemd reads such credentials since version 256, and waits for DNS only in later ones.
+func skipDNSWait(m *qemu.Machine) (err error) {
+	if m.Boot.Kernel == "" { // built images have this drop-in, and fw_cfg has no room for its name
+		m.Credentials["systemd.unit-dropin.systemd-networkd-wait-online.service"], err = templates.Read("ccloudvm/wait-online.conf")
+	}
+	return err
 }
 
 // copyHandOver installs handOverFile.

@@ -78,8 +78,9 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 	m.NICs = append([]qemu.NIC{{MAC: r.MAC, User: network(r)}}, l.nics(r, sockets)...)
 	if vm.Egress.Restricted() {
 		confine(m.NICs[0].User, l.Dir(r.Name), sockets)
+		err = skipDNSWait(&m)
 	}
-	return m, nil
+	return m, err
 }
 
 func network(r *Record) *qemu.UserNet {
