@@ -1,16 +1,13 @@
 package instance
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -100,24 +97,7 @@ func (d *Draft) Shape(accelerator qemu.Accelerator) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var processor []string
-	if accelerator.Kind == qemu.KVM {
-		processor = processorOf("/proc/cpuinfo")
-	}
-	return layer.Digest(arguments, version, processor)
-}
-
-// processorOf is what a guest that is not emulated sees of the host's processor.
-func processorOf(path string) (lines []string) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	for scanner := bufio.NewScanner(f); scanner.Scan() && scanner.Text() != ""; {
-		if name, _, _ := strings.Cut(scanner.Text(), "\t"); slices.Contains([]string{"model name", "stepping", "microcode", "flags", "Features", "CPU implementer", "CPU part"}, name) {
-			lines = append(lines, scanner.Text())
-		}
-	}
-	return lines
+	// The nil keeps the shapes of earlier releases, which had the host's processor here under KVM.
+	// checkProcessor now covers that.
+	return layer.Digest(arguments, version, nil)
 }

@@ -97,6 +97,9 @@ func (d *Draft) keepMemory(ctx context.Context, l *layer.Layer, monitor *qemu.Mo
 	if l.Memory.Machine, err = monitor.MachineType(ctx); err != nil {
 		return err
 	}
+	if l.Memory.Features, err = hostFeatures(ctx, monitor, l.Memory.Accelerator); err != nil {
+		return err
+	}
 	file, err := os.OpenFile(d.m.Layout.Layers().Path(l.Name, layer.MemoryFile), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
@@ -127,7 +130,8 @@ func (d *Draft) LoadMemory(from *layer.Layer) error {
 	if err := os.Link(d.m.Layout.Layers().Path(from.Name, layer.MemoryFile), d.file(memoryFile)); err != nil {
 		return hostError("cannot use the RAM snapshot", err)
 	}
-	s := suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true}
+	s := suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, Features: memory.Features,
+		VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true}
 	if err := writeJSON(d.file(suspendedFile), s); err != nil {
 		return hostError("cannot use the RAM snapshot", err)
 	}

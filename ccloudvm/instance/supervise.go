@@ -149,7 +149,7 @@ func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process
 	s.record = s.record.with(saved.VM, saved.Shares)
 	p, err := s.boot(ctx, saved.Accelerator, &saved)
 	if err == nil {
-		if err = s.restore(ctx); err != nil {
+		if err = s.restore(ctx, saved); err != nil {
 			// Wait for the exit, or the next command would find the instance running.
 			exiting, cancel := context.WithTimeout(ctx, quitLimit)
 			defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -16,6 +17,7 @@ import (
 type suspension struct {
 	Machine     string           `json:"machine"` // the exact type
 	Accelerator qemu.Accelerator `json:"accelerator"`
+	Features    []string         `json:"features,omitempty"` // see hostFeatures
 	// as the machine was started, without later edits
 	VM     ccloudvm.VM      `json:"vm"`
 	Shares []ccloudvm.Share `json:"shares"`
@@ -111,6 +113,9 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 		return err
 	}
 	s.Accelerator, s.Woken, s.VGA, s.FreePages = run.Accelerator, run.Woken, run.VGA, run.FreePages
+	if s.Features, err = hostFeatures(ctx, monitor, run.Accelerator); err != nil {
+		return err
+	}
 	file, err := os.OpenFile(m.Layout.file(r.Name, memoryFile), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
@@ -119,6 +124,28 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 		return err
 	}
 	return writeJSON(m.Layout.file(r.Name, suspendedFile), s)
+}
+
+// hostFeatures returns the features of the host's processor that a guest may be using. An emulated
+// guest uses none.
+func hostFeatures(ctx context.Context, monitor *qemu.Monitor, a qemu.Accelerator) ([]string, error) {
+	if a.Kind != qemu.KVM {
+		return nil, nil
+	}
+	return monitor.HostFeatures(ctx)
+}
+
+// checkProcessor refuses the saved memory of a suspension or a layer if the host has lost one of
+// its hostFeatures. QEMU would load it, and the guest would crash when it next used the feature.
+func checkProcessor(ctx context.Context, monitor *qemu.Monitor, had []string) error {
+	if len(had) == 0 {
+		return nil
+	}
+	lost, err := monitor.LostFeatures(ctx, had)
+	if err == nil && len(lost) > 0 {
+		err = fmt.Errorf("the host's processor, microcode or kernel has changed, and no longer provides %s", strings.Join(lost, ", "))
+	}
+	return err
 }
 
 // unplug removes the devices that a resumed machine does not start with.
@@ -166,7 +193,7 @@ func (m *Manager) goOn(ctx context.Context, r *Record) error {
 }
 
 // restore loads the saved memory into a waiting QEMU and resumes the guest.
-func (s *supervisor) restore(ctx context.Context) error {
+func (s *supervisor) restore(ctx context.Context, saved suspension) error {
 	name := s.record.Name
 	ctx, cancel := context.WithTimeout(ctx, stateLimit(s.record.Spec.VM.MemMiB))
 	defer cancel()
@@ -180,6 +207,9 @@ func (s *supervisor) restore(ctx context.Context) error {
 		return err
 	}
 	defer monitor.Close()
+	if err := checkProcessor(ctx, monitor, saved.Features); err != nil {
+		return err
+	}
 	if err := s.layout.restoreState(ctx, monitor, s.record, file); err != nil {
 		if words := qemu.Stderr(s.layout.Dir(name)); words != "" {
 			err = errors.New(words)

@@ -60,6 +60,8 @@ type Memory struct {
 	Bytes       int64            `json:"bytes"`
 	// Lease stands for the options of the guest's DHCP lease. Earlier versions did not record it.
 	Lease string `json:"lease,omitempty"`
+	// Features are those of the host's processor, if the guest ran on KVM.
+	Features []string `json:"features,omitempty"`
 }
 
 // Version is part of every key, so new instances never use layers of another version.

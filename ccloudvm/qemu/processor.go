@@ -157,6 +157,19 @@ func (m *Monitor) CPUFeatures(ctx context.Context, model string) ([]string, erro
 	return cpu.features(true), err
 }
 
+// HostFeatures returns the CPU features that the machine's accelerator can provide. With KVM they
+// depend on the host's processor, microcode and kernel.
+func (m *Monitor) HostFeatures(ctx context.Context) ([]string, error) {
+	return m.CPUFeatures(ctx, "max")
+}
+
+// LostFeatures returns those of an earlier [Monitor.HostFeatures] that are no longer provided. It
+// ignores names that this QEMU does not know.
+func (m *Monitor) LostFeatures(ctx context.Context, had []string) ([]string, error) {
+	cpu, err := m.expand(ctx, "max")
+	return slices.DeleteFunc(without(had, unpinned), func(name string) bool { return cpu[name] != false }), err
+}
+
 // expansion has the properties of a CPU model.
 type expansion map[string]any
 
