@@ -32,6 +32,7 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod
+      - uses: ./.github/actions/runner
       - run: make test-all
       - uses: actions/upload-artifact@v7
         if: failure()

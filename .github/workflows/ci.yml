@@ -21,4 +21,5 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod
+      - uses: ./.github/actions/runner
       - run: .ci/run

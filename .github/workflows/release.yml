@@ -33,6 +33,7 @@ jobs:
         with:
           go-version: ${{ env.GO_VERSION }}
           check-latest: true
+      - uses: ./.github/actions/runner
       - name: Build
         run: |
           make deps

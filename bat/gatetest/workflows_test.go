@@ -18,7 +18,10 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-const checkout = "../.."
+const (
+	checkout = "../.."
+	prepare  = "./.github/actions/runner"
+)
 
 // job is what the tests understand of a job in either CI system.
 type job struct {
@@ -27,6 +30,7 @@ type job struct {
 	Always    []string // runs afterwards in any case
 	Artifacts []string
 	KeepsAll  bool // artifacts are uploaded after a failure too
+	Prepared  bool // it uses the action prepare before its commands
 	// shards holds the variables of each parallel copy.
 	shards []map[string]string
 }
@@ -75,8 +79,11 @@ func github(t *testing.T, name string) workflow {
 		j := job{Needs: from.Needs}
 		for _, step := range from.Steps {
 			switch always := step.If == "always()"; {
+			case step.If == "failure()" && step.Run == "": // it saves logs
 			case step.If != "" && !always:
 				t.Fatalf("the tests cannot evaluate `if: %s`", step.If)
+			case step.Uses == prepare:
+				j.Prepared = len(j.Script) == 0
 			case strings.HasPrefix(step.Uses, "actions/upload-artifact@"):
 				j.Artifacts, j.KeepsAll = strings.Fields(fmt.Sprint(step.With["path"])), always
 			case step.Run != "" && always:
@@ -177,6 +184,23 @@ func TestWorkflowsAgree(t *testing.T) {
 	if !slices.Equal(hub["packages"].Needs, []string{"gate", "vulnerabilities"}) || !hub["gate"].KeepsAll {
 		t.Errorf("packages must wait for the gate and the scan, and a failed gate must keep its reports: %+v", hub)
 	}
+}
+
+// TestGitHubUsesKVM checks the jobs that boot VMs. GitLab's runners are prepared by their owners.
+func TestGitHubUsesKVM(t *testing.T) {
+	for file, name := range map[string]string{"ci.yml": "test", "all.yml": "test", "release.yml": "gate"} {
+		if !github(t, file)[name].Prepared {
+			t.Errorf("the job %s of %s does not use %s before its commands", name, file, prepare)
+		}
+	}
+	var action struct { // without keys that would skip a step or ignore its failure
+		Name, Description string
+		Runs              struct {
+			Using string
+			Steps []struct{ Name, Shell, Run string }
+		}
+	}
+	load(t, prepare+"/action.yml", &action)
 }
 
 func TestPolicyNamesExistingTests(t *testing.T) {

@@ -70,6 +70,9 @@ func (p *binary) call(stdin string, args ...string) (code int, out string) {
 	if p.said = stderr.String(); strings.Contains(p.said, ":secret") || strings.Contains(p.said, "p%40ss") || strings.Contains(p.said, companyLogin) {
 		p.t.Error("a proxy password was shown")
 	}
+	if os.Getenv("CIAO_TEST_KVM") != "" && strings.Contains(p.said, "Emulation (TCG) is used") && !strings.Contains(p.said, "can only emulate") {
+		p.t.Error("the guest is emulated, although CIAO_TEST_KVM is set")
+	}
 	if err != nil && cmd.ProcessState == nil {
 		p.t.Fatal(err)
 	}
