@@ -24,7 +24,7 @@ var quick = map[string][]string{
 	"secret":          {"Delivery"},
 	"programs":        {"RedisContainer"},
 	"network":         {"Neighbours"},
-	"isolation":       {"Broadcast"},
+	"isolation":       {"Broadcast", "Underlay"},
 	"security-groups": {"Edit"},
 	"service":         {"Balancing"},
 	"ingress":         {"Process"},

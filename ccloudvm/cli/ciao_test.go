@@ -53,14 +53,7 @@ func TestDevelopmentVMCiao(t *testing.T) {
 	}
 	timed("a container and a process", "run", "ciao", "--", "sh", "-ec", processAsksContainer)
 	site := p.openSite(checkout, "ciao")
-	smoke := "^smoke/"
-	if strings.HasPrefix(p.must("ls", "-f", "{{.accelerator}}"), "tcg") {
-		// QEMU 7.2 (Debian 12) emulates virtualisation with faults: while a nested machine boots,
-		// the kernel around it may panic. TestMachineReleaseGate starts such machines without
-		// nesting.
-		smoke = "^smoke/(Nodes|Workloads|TwoTenants)$"
-	}
-	judged := timed("smoke suite", "run", "ciao", "--", "sudo", "bat", "--run", smoke)
+	judged := timed("smoke suite", "run", "ciao", "--", "sudo", "bat", "--suite", "smoke")
 	if !strings.Contains(judged, " 0 skipped") {
 		t.Errorf("bat left something out:\n%s", judged)
 	}

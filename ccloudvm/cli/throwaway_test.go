@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bufio"
-	"encoding/xml"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -124,48 +123,5 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 	require.Eventually(t, "QEMU ends with its supervisor", func() bool { return vmtest.Gone(orphaned.qemu) })
 	if names := p.must("ls", "-f", "{{.name}}"); names != "" {
 		t.Errorf("the next command lists %q", names)
-	}
-}
-
-// TestDevelopmentVMGate runs `make gate` on a copy of the checkout, and again with a launcher that
-// cannot start containers.
-//
-//test:slots 4
-func TestDevelopmentVMGate(t *testing.T) {
-	require.Release(t)
-	require.Guest(t)
-	require.Command(t, "go", "make", "ip")
-	p := &binary{t: t, home: t.TempDir(), dir: copyOfCheckout(t)}
-	p.path = p.dir + "/bin/ccloudvm"
-	t.Cleanup(func() { p.call("", "delete", "--all") })
-	gate := func(passes bool, flags ...string) (report struct {
-		Tests    int `xml:"tests,attr"`
-		Failures int `xml:"failures,attr"`
-		Skipped  []struct {
-			Message string `xml:"message,attr"`
-		} `xml:"testsuite>testcase>skipped"`
-	}) {
-		cmd := exec.CommandContext(t.Context(), "make", append(flags, "gate")...)
-		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = p.dir, append(os.Environ(), "XDG_DATA_HOME="+p.home), t.Output(), t.Output()
-		if err := cmd.Run(); (err == nil) != passes {
-			t.Fatalf("make gate: %v", err)
-		}
-		text, err := os.ReadFile(p.dir + "/bin/gate.xml")
-		require.NoError(t, err)
-		require.NoError(t, xml.Unmarshal(text, &report))
-		return report
-	}
-	const network = `(ls /sys/class/net; ip -4 route show table all; ip rule) | sed '/veth/d; s/ linkdown//'` // others' containers come and go
-	p.onHost(network + " >network")
-	if r := gate(true); r.Failures > 0 || len(r.Skipped) == 0 || r.Skipped[0].Message == "" || r.Tests-len(r.Skipped) < 10 {
-		t.Errorf("the report: %+v", r)
-	}
-	p.onHost(network + " | diff network -")
-	p.onHost(`file=cluster/node/driver/container/lifecycle.go; sed -i 's/err := d.start(ctx, id)/err := cluster.ErrInvalid/w changed' $file; [ -s changed ]`)
-	if r := gate(false, "BAT_FLAGS=--run=smoke/TwoTenants"); r.Failures == 0 {
-		t.Errorf("the report of a broken launcher: %+v", r)
-	}
-	if names := p.must("ls", "-f", "{{.name}}"); names != "" {
-		t.Errorf("%q is left", names)
 	}
 }

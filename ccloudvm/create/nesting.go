@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/arch"
 )
 
-// checkNested warns if the guest will run VMs without KVM, or rejects its workload.
+// checkNested warns if the guest will run VMs without reliable KVM, or rejects its workload.
 func (c *creation) checkNested(ctx context.Context) error {
 	spec := c.workload.Spec
 	if !spec.RunsVMs() {
@@ -27,6 +27,9 @@ func (c *creation) checkNested(ctx context.Context) error {
 		return ccloudvm.HostError("cannot choose an accelerator", err)
 	}
 	warning, err := judgeNesting(c.ProberFor(spec).Nesting(ctx, a.Kind), spec.NeedsNestedVM)
+	if a.OneThread && spec.BaseImage != "debian-12" {
+		warning = "with QEMU before 8.1, VMs inside an emulated guest can crash a kernel newer than Debian 12's; use a host with KVM, or a newer QEMU"
+	}
 	if warning != "" {
 		c.phases.say(instance.Message, "warning: %s", warning)
 	}

@@ -20,11 +20,14 @@ func (m *Manager) Hint(name, advice string) string {
 
 func (r *Record) logsHint() string { return r.Hint("see `ccloudvm logs " + r.Name + "`") }
 
+const virtiofsdExited = "virtiofsd has exited, so a mount hangs"
+
 // remedies has the advice for what a supervisor notes about its guest.
 var remedies = map[string]string{
-	panicked:      "`ccloudvm logs` shows its console, and `ccloudvm start` boots it again",
-	internalError: "`ccloudvm start` boots it again",
-	hostDiskFull:  "then run `ccloudvm start` to continue",
+	panicked:        "`ccloudvm logs` shows its console, and `ccloudvm start` boots it again",
+	internalError:   "`ccloudvm start` boots it again",
+	virtiofsdExited: "run `ccloudvm quit`, and start the VM again",
+	hostDiskFull:    "then run `ccloudvm start` to continue",
 }
 
 // withRemedy completes a note of the supervisor.

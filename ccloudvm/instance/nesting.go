@@ -7,13 +7,14 @@ import (
 )
 
 // LimitNesting returns the accelerator that a workload boots with. An emulated guest gets either
-// nested KVM or parallel CPUs, because together they crash it (ADR 135).
+// nested KVM or parallel CPUs, because together they crash it (ADR 135). a comes from the prober,
+// so OneThread means an old QEMU, whose nested KVM only those workloads get that ask for it.
 func LimitNesting(a qemu.Accelerator, spec ccloudvm.Spec) qemu.Accelerator {
-	switch {
-	case a.Kind == qemu.KVM || !arch.Of(a.Arch).PC || spec.VM.CPUs == 1:
-	case !spec.RunsVMs():
+	switch parallel := spec.VM.CPUs > 1; {
+	case a.Kind == qemu.KVM || !arch.Of(a.Arch).PC:
+	case !spec.RunsVMs() && (parallel || a.OneThread):
 		a = a.WithoutNesting()
-	case !a.OneThread:
+	case parallel && !a.OneThread:
 		a.OneThread = true
 		a.Reason += " The guest's CPUs share one core, so that it can run VMs safely."
 	}

@@ -9,19 +9,22 @@ import (
 )
 
 func TestEmulatedGuestHasNestingOrParallelCPUs(t *testing.T) {
-	two := ccloudvm.VM{CPUs: 2}
+	one, two := ccloudvm.VM{CPUs: 1}, ccloudvm.VM{CPUs: 2}
+	emulator, old := qemu.Accelerator{Kind: qemu.TCG, Arch: "amd64"}, qemu.Accelerator{Kind: qemu.TCG, Arch: "amd64", OneThread: true}
 	for name, tt := range map[string]struct {
-		kind              qemu.Kind
+		accelerator       qemu.Accelerator
 		spec              ccloudvm.Spec
 		nested, oneThread bool
 	}{
-		"one CPU":         {qemu.TCG, ccloudvm.Spec{VM: ccloudvm.VM{CPUs: 1}}, true, false},
-		"two CPUs":        {qemu.TCG, ccloudvm.Spec{VM: two}, false, false},
-		"needs_nested_vm": {qemu.TCG, ccloudvm.Spec{VM: two, NeedsNestedVM: true}, true, true},
-		"images":          {qemu.TCG, ccloudvm.Spec{VM: two, Images: []string{"tiny"}}, true, true},
-		"KVM":             {qemu.KVM, ccloudvm.Spec{VM: two, NeedsNestedVM: true}, true, false},
+		"one CPU":              {emulator, ccloudvm.Spec{VM: one}, true, false},
+		"two CPUs":             {emulator, ccloudvm.Spec{VM: two}, false, false},
+		"needs_nested_vm":      {emulator, ccloudvm.Spec{VM: two, NeedsNestedVM: true}, true, true},
+		"images":               {emulator, ccloudvm.Spec{VM: two, Images: []string{"tiny"}}, true, true},
+		"an old QEMU":          {old, ccloudvm.Spec{VM: one}, false, true},
+		"images on an old one": {old, ccloudvm.Spec{VM: two, Images: []string{"tiny"}}, true, true},
+		"KVM":                  {qemu.Accelerator{Kind: qemu.KVM}, ccloudvm.Spec{VM: two}, true, false},
 	} {
-		a := LimitNesting(qemu.Accelerator{Kind: tt.kind, Arch: "amd64"}, tt.spec)
+		a := LimitNesting(tt.accelerator, tt.spec)
 		if strings.Contains(a.CPU, "svm=off") == tt.nested || a.OneThread != tt.oneThread {
 			t.Errorf("%s: %+v", name, a)
 		}

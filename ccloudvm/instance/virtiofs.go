@@ -154,9 +154,7 @@ func (s *supervisor) checkVirtiofsd(ctx context.Context, monitor *qemu.Monitor) 
 		return
 	}
 	if lost, _ := monitor.LostVirtiofsd(ctx); lost { // an error is retried at the next check
-		s.note(func(r *Run) {
-			r.Warning = fmt.Sprintf("virtiofsd has exited, so a mount hangs: run `ccloudvm quit %s`, and start it again", s.record.Name)
-		})
+		s.note(func(r *Run) { r.Warning = virtiofsdExited })
 	}
 }
 
