@@ -253,7 +253,7 @@ func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (q
 // shutDown is Stop for an instance that is locked and not suspended.
 func (m *Manager) shutDown(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
 	off := false
-	if monitor, err := qemu.Dial(ctx, m.socket(name, commandSocket)); err == nil {
+	if monitor, err := qemu.Dial(context.WithoutCancel(ctx), m.socket(name, commandSocket)); err == nil {
 		off = awaitPowerOff(ctx, monitor, name, limit, m.Waiting)
 		monitor.Close()
 	}
@@ -276,7 +276,11 @@ const stopProgressEvery = 15 * time.Second
 func awaitPowerOff(ctx context.Context, monitor *qemu.Monitor, name string, limit time.Duration, report Report) bool {
 	began, next := time.Now(), stopProgressEvery
 	for waited := time.Duration(0); waited < limit; waited = time.Since(began) {
-		if status, err := monitor.Status(ctx); err != nil || status != qemu.Running {
+		switch status, err := monitor.Status(ctx); {
+		case ctx.Err() != nil:
+			return false
+		case errors.Is(err, qemu.ErrUnresponsive): // the host's disk may be busy
+		case status != qemu.Running:
 			return status == qemu.Off
 		}
 		if waited >= next {
