@@ -159,7 +159,8 @@ func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process
 		}
 	}
 	if err != nil {
-		return p, fmt.Errorf("cannot resume %s: %w; `ccloudvm quit %[1]s` discards its saved memory, and `start` then boots it", s.record.Name, err)
+		return p, fmt.Errorf("cannot resume %s: %w%s", s.record.Name, err,
+			s.record.Hint("`ccloudvm quit "+s.record.Name+"` discards its saved memory, and `start` then boots it"))
 	}
 	s.noteStart(saved.Accelerator, &saved)
 	return p, nil

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -77,7 +76,7 @@ func (m *Manager) Dispose(ctx context.Context, name string) (fetched []string, e
 			return nil, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, m.Keep(ctx, name))
 		}
 		if fetched, err = m.rescue(ctx, r); err != nil {
-			_, halted := m.halt(ctx, name, qemu.Limits{Powerdown: m.StopLimit(name), Quit: quitLimit})
+			_, halted := m.shutDown(ctx, name, m.StopLimit(name))
 			text := "cannot fetch the work in " + name + ", so it is stopped and kept: " + err.Error() + "; `ccloudvm delete --fetch " + name + "` tries again, and `ccloudvm delete --force " + name + "` discards it"
 			return nil, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, halted, m.Keep(ctx, name))
 		}
