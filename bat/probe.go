@@ -33,14 +33,14 @@ func Refused(name, command string) Step { return Step{name, "refused " + command
 //	within N COMMAND                COMMAND works at the latest after N tries, one a second; more
 //	                                of them where time limits are stretched
 //	refused COMMAND                 COMMAND can be run, and does not work
-//	reaches HOST PORT               something listens there on TCP
+//	reaches HOST PORT               a TCP connection is accepted
 //	resolves NAME SERVER ADDRESS    the DNS server says so
 const prelude = `link=$(ls /sys/class/net | grep -v '^lo$' | head -n 1)
 own=$(ip -4 addr show "$link" | sed -n 's/.*inet \([0-9.]*\).*/\1/p')
 gateway=$(ip -4 route | sed -n 's/^default via \([0-9.]*\).*/\1/p')
 within() { n=$(($1 * patience)); shift; while :; do "$@" >/dev/null 2>&1 && return 0; n=$((n-1)); [ $n -gt 0 ] || return 1; sleep 1; done; }
 refused() { "$@"; case $? in 0 | 126 | 127) return 1 ;; esac; }
-reaches() { timeout $((8 * patience)) nc -w 3 "$1" "$2" </dev/null >/dev/null 2>&1; c=$?; [ $c = 0 ] || [ $c = 143 ]; }
+reaches() { nc -w 3 "$1" "$2" -e true 2>/dev/null; }
 resolves() { nslookup "$1" "$2" 2>/dev/null | tail -n +3 | grep -qF "$3"; }
 `
 
@@ -59,9 +59,7 @@ const ProbeVCPUs = 0.5
 // Probe runs the steps in a container of the tenant, one after the other, and fails the test with
 // the name of the first that fails.
 func (n *Tenant) Probe(ctx context.Context, steps ...Step) {
-	workload := n.t.Cluster.Container(n.t.Name("probe"), "")
-	workload.Requirements.VCPUs = ProbeVCPUs
-	n.ProbeIn(ctx, workload, steps...)
+	n.ProbeIn(ctx, n.t.Cluster.Container(n.t.Name("probe"), ""), steps...)
 }
 
 // ProbeIn is Probe in an instance of any kind made after workload, whose command, or user data, is
@@ -74,6 +72,7 @@ func (n *Tenant) ProbeIn(ctx context.Context, workload api.CreateWorkload, steps
 
 // Try is like ProbeIn, but returns the failure, or "".
 func (n *Tenant) Try(ctx context.Context, workload api.CreateWorkload, steps ...Step) string {
+	workload.Requirements.VCPUs = max(workload.Requirements.VCPUs, ProbeVCPUs)
 	if workload.Kind == cluster.KindVM {
 		workload.CloudInit = guestScript(steps, n.t.Cluster.TimeScale)
 	} else {

@@ -38,6 +38,7 @@ func underlay(ctx context.Context, t *bat.T) {
 	steps := []bat.Step{
 		{Name: "the gateway answers", Script: `ping -c 1 -W 2 "$gateway"`},
 		{Name: "a neighbour answers UDP 8890, so the check works", Script: answersUDP("traceroute", address(one))},
+		{Name: "an open port is reached, so the check works", Script: "httpd -p 8080 -h / && within 5 reaches 127.0.0.1 8080"},
 	}
 	if len(six) > 0 {
 		steps = append(steps,

@@ -95,7 +95,7 @@ func enforced(ctx context.Context, t *bat.T) {
 		func() { open = serve(ctx, t, tenant, cluster.KindContainer, "open") })
 
 	member := t.Cluster.WithBusybox(t.Sleeper("member"))
-	member.SecurityGroups, member.Requirements.VCPUs = []string{"app"}, max(member.Requirements.VCPUs, bat.ProbeVCPUs)
+	member.SecurityGroups = []string{"app"}
 	t.Together(
 		func() { tenant.ProbeIn(ctx, member, append(open.refused(), db.reached()...)...) },
 		func() { tenant.Inside(ctx, open.Instance, append(db.refused(), open.reached()...)...) })
