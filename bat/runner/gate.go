@@ -50,6 +50,9 @@ func (c *command) judge(ctx context.Context) error {
 
 	targets, err := g.setUp(ctx)
 	if err != nil {
+		if ctx.Err() != nil {
+			err = errInterrupted
+		}
 		g.collect("the run could not start")
 		g.result.fail("Setup", err.Error())
 		return errors.Join(g.concludeVMs(err), g.write())
