@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -119,23 +118,21 @@ func script(steps []Step, scale float64) string {
 // guestScript is user data of a virtual machine that runs the steps, says on its console what code
 // they ended with, and powers off.
 func guestScript(steps []Step, scale float64) string {
-	// The console's shell may have begun a line.
-	return "#!/bin/sh\n(\n" + script(steps, scale) + ")\ncode=$?\necho\necho " + guestSays + "$code\npoweroff\n"
+	return "#!/bin/sh\n(\n" + script(steps, scale) + ")\necho " + guestSays + "$?\npoweroff\n"
 }
 
 // guestSays precedes a probe's result on the console, because a VM has no exit code for it.
 const guestSays = "probe-ended-with:"
 
-// guestCode finds the code in what a console printed; nil where it is not.
+// guestCode returns the code that a console printed, or nil. The prompt of the console's shell may
+// precede it on the same line.
 func guestCode(console string) *int {
-	for _, word := range strings.Fields(console) {
-		if text, found := strings.CutPrefix(word, guestSays); found {
-			if code, err := strconv.Atoi(text); err == nil {
-				return &code
-			}
-		}
+	_, rest, _ := strings.Cut(console, guestSays)
+	var code int
+	if _, err := fmt.Sscanf(rest, "%d", &code); err != nil {
+		return nil
 	}
-	return nil
+	return &code
 }
 
 // verdict says what is wrong with a probe that ended, or nothing.

@@ -53,7 +53,7 @@ func TestProbeInAVMReportsItsExitCode(t *testing.T) {
 		if err != nil || !strings.HasSuffix(string(console), "\noff\n") {
 			t.Errorf("%q, %v", console, err)
 		}
-		if code := guestCode("login: " + string(console)); code == nil || *code != want {
+		if code := guestCode("~ # \x1b[6n" + string(console)); code == nil || *code != want {
 			t.Errorf("of %q the code is %v, expected %d", console, code, want)
 		}
 	}

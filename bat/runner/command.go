@@ -137,7 +137,7 @@ func (c *command) flags() []cli.Flag {
 	}
 	return append(flags,
 		&cli.DurationFlag{Name: "timeout", Value: bat.DefaultTimeout, Destination: &c.limit, Usage: "`TIME` limit of each test; a few tests have a longer one"},
-		&cli.IntFlag{Name: "parallel", Value: defaultParallel, Destination: &c.options.parallel, Usage: "`NUMBER` of tests to run at a time; some always run alone"},
+		&cli.IntFlag{Name: "parallel", Value: defaultParallel, Destination: &c.options.parallel, Usage: "`NUMBER` of tests to run at a time; some always run alone, and emulated nodes halve the default"},
 		&cli.Float64Flag{Name: "time-scale", Destination: &c.scale, Usage: "multiply time limits by this `NUMBER` (default the cluster's own, or 1)"},
 		&cli.BoolFlag{Name: "verbose", Destination: &c.verbose, Usage: "also show the logs of tests that passed"},
 		&cli.BoolFlag{Name: "fail-fast", Destination: &c.options.failFast, Usage: "stop at the first failure"},

@@ -57,6 +57,9 @@ func (c *command) openLocal(ctx context.Context, chosen []entry, note func(name,
 	if err != nil || cluster == nil {
 		return local{limit: c.limit}, err
 	}
+	if cluster.NodeTimeScale() > 1 && !c.parallelSet {
+		c.options.parallel = emulatedParallel
+	}
 	for _, version := range cluster.Versions(ctx) {
 		note(version.Name, version.Value)
 	}

@@ -48,8 +48,8 @@ func logs(ctx context.Context, t *bat.T, tenant *bat.Tenant) {
 // console is what a virtual machine has for a log. No command can be executed in it from outside;
 // the network tests log in.
 func console(ctx context.Context, t *bat.T, tenant *bat.Tenant) {
-	// The console's shell may have begun a line, before the first word or meanwhile.
-	tenant.Workload(ctx, t.Recipe("counting", "echo; echo one; echo two >&2; sleep 1; echo; echo three; poweroff"))
+	// The prompt of the console's shell may precede any word on its line.
+	tenant.Workload(ctx, t.Recipe("counting", "echo word-1; echo word-2 >&2; sleep 1; echo word-3; poweroff"))
 	created := tenant.Create(ctx, api.CreateInstances{Workload: "counting", Name: "counting"})
 	tenant.Await(ctx, created, bat.LaunchTime, bat.In(cluster.Active, cluster.Exited))
 	t.Ciao(ctx, tenant.ID, "exec", "counting", "--", "true").Refuses(t, "a command in a virtual machine", 2, "vm")
@@ -58,8 +58,8 @@ func console(ctx context.Context, t *bat.T, tenant *bat.Tenant) {
 	whole := t.Ciao(ctx, tenant.ID, "logs", "counting").Works(t, "logs")
 	for what, log := range map[string]string{"the console as it was followed": followed.Out, "the console of a machine that is off": whole.Out} {
 		at := -1
-		for _, line := range []string{"one", "two", "three"} {
-			next := slices.Index(strings.Fields(log), line)
+		for _, line := range []string{"word-1", "word-2", "word-3"} {
+			next := strings.Index(log, line)
 			if next <= at {
 				t.Errorf("%s does not have the word %s in its place:\n%s", what, line, log)
 			}
