@@ -24,8 +24,8 @@ const (
 	maxMessageBytes = 32 << 20
 )
 
-// vm is the cluster in a throw-away VM. Its tests run in a worker, which `ccloudvm run --rm` starts.
-// If the VM crashes or hangs, its current tests fail. They are never repeated.
+// vm is the cluster in a throw-away VM. Its tests run in a worker, which `ccloudvm run --rm`
+// starts. If the VM crashes or hangs, its current tests fail. They are never repeated.
 type vm struct {
 	name  string
 	input io.WriteCloser
@@ -40,8 +40,8 @@ type vm struct {
 	waiting map[string]chan<- bat.Outcome // by test
 }
 
-// startVM runs a command that starts a worker. It copies the guest's journal to a writer, and closes
-// both writers when the command has exited.
+// startVM runs a command that starts a worker. It copies the guest's journal to a writer, and
+// closes both writers when the command has exited.
 func startVM(ctx context.Context, name string, words []string, stderr, journal io.WriteCloser) (*vm, error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	v := &vm{name: name, stop: stop, ready: make(chan struct{}), ended: make(chan struct{}), waiting: map[string]chan<- bat.Outcome{}}

@@ -160,8 +160,8 @@ func (g *gate) openVMs(ctx context.Context, h host, chosen []entry) ([]target, e
 	return targets, nil
 }
 
-// vmArguments returns ccloudvm's flags for a VM, and the command of its worker. It builds the images
-// of the suite programs if they are needed, because that is faster here than in a guest.
+// vmArguments returns ccloudvm's flags for a VM, and the command of its worker. It builds the
+// images of the suite programs if they are needed, because that is faster here than in a guest.
 func (g *gate) vmArguments(ctx context.Context, cpus int, chosen []entry) (flags, worker []string, err error) {
 	flags = []string{"--cpus", strconv.Itoa(cpus)}
 	if g.vms.keep {
@@ -221,8 +221,8 @@ func (g *gate) makeLogs() (err error) {
 	}
 }
 
-// concludeVMs adds the place of the logs, and the command that repeats the failed tests, to the error
-// of a run in VMs. It removes temporary logs that nobody needs.
+// concludeVMs adds the place of the logs, and the command that repeats the failed tests, to the
+// error of a run in VMs. It removes temporary logs that nobody needs.
 func (g *gate) concludeVMs(err error) error {
 	if g.logs == "" {
 		return err

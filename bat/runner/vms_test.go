@@ -21,7 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// With these variables, the test binary stands in for ccloudvm, and runs the real worker without a VM.
+// With these variables, the test binary replaces ccloudvm, and runs the real worker without a VM.
 const (
 	fakeAccelerator = "BAT_TEST_ACCELERATOR"
 	fakeFault       = "BAT_TEST_FAULT"
