@@ -120,7 +120,7 @@ type command struct {
 
 func (c *command) flags() []cli.Flag {
 	flags := []cli.Flag{
-		&cli.StringFlag{Name: "run", Destination: &c.choice.pattern, Usage: "run only tests whose SUITE/NAME matches this regular `EXPRESSION`"},
+		terminal.Repeated(&cli.StringFlag{Name: "run", Usage: "run only tests whose SUITE/NAME matches this regular `EXPRESSION`; repeatable"}, &c.choice.run),
 		&cli.StringSliceFlag{Name: "suite", Destination: &c.only, Usage: "run only these comma-separated `SUITES`"},
 		terminal.Repeated(&cli.StringFlag{Name: "skip", Usage: "skip tests whose SUITE/NAME matches this `EXPRESSION`; repeatable"}, &c.choice.skip),
 		&cli.BoolFlag{Name: "quick", Destination: &c.choice.quick, Usage: "run only a few tests of each suite"},
@@ -168,6 +168,9 @@ func (c *command) run(run *cli.Context) error {
 	}
 	if c.options.parallel < 1 {
 		return terminal.Usage("--parallel must be at least 1")
+	}
+	if c.limit <= 0 {
+		return terminal.Usage("--timeout must be positive, such as 2m")
 	}
 	if err := c.checkVMFlags(run); err != nil {
 		return err

@@ -103,7 +103,7 @@ func (r *running) next(ctx context.Context, on target, queue *[]entry) (e entry,
 // calls ended for each, never concurrently. All run at once, except those that must run alone. With
 // one CPU they run one at a time, because together they could time out.
 func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern string, ended func(bat.Outcome)) error {
-	tests, err := choice{pattern: pattern}.from(suites)
+	tests, err := choice{run: []string{pattern}}.from(suites)
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func TestOutcomes(t *testing.T) {
 
 func TestFirstFailureStopsARun(t *testing.T) {
 	var cleaned []string
-	tests, err := choice{pattern: "Fails|Errs"}.from(fake(&cleaned))
+	tests, err := choice{run: []string{"Fails|Errs"}}.from(fake(&cleaned))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func TestInterruptCleansUp(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, interrupt)
 		var cleaned []string
-		tests, err := choice{pattern: "Waits|Errs"}.from(fake(&cleaned))
+		tests, err := choice{run: []string{"Waits|Errs"}}.from(fake(&cleaned))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,16 +193,18 @@ func TestChoice(t *testing.T) {
 		fails string
 	}{
 		{"all of a suite", choice{suites: []string{"good"}}, []string{"good/Passes", "good/Skips"}, ""},
-		{"a pattern of both names", choice{pattern: "^good/P"}, []string{"good/Passes"}, ""},
-		{"both", choice{pattern: "s$", suites: []string{"bad"}}, []string{"bad/Fails", "bad/Errs", "bad/Panics", "bad/Waits", "bad/Hangs"}, ""},
+		{"a pattern of both names", choice{run: []string{"^good/P"}}, []string{"good/Passes"}, ""},
+		{"both", choice{run: []string{"s$"}, suites: []string{"bad"}}, []string{"bad/Fails", "bad/Errs", "bad/Panics", "bad/Waits", "bad/Hangs"}, ""},
 		{"skips", choice{suites: []string{"bad"}, skip: []string{"s$", ""}}, []string{"bad/CleansBadly"}, ""},
 		{"a misspelt skip", choice{skip: []string{"Pases"}}, nil, `--skip "Pases" matches no test`},
 		{"a shard", choice{shard: "1/2"}, []string{"good/Passes", "good/Skips"}, ""},
 		{"shard 0", choice{shard: "0/2"}, nil, "is not I/N"},
 		{"a shard of unset variables", choice{shard: "/"}, nil, "is not I/N"},
 		{"no such suite", choice{suites: []string{"ugly"}}, nil, `there is no suite "ugly"; the suites are good, bad`},
-		{"no such test", choice{pattern: "nothing"}, nil, "no test matches"},
-		{"not a pattern", choice{pattern: "("}, nil, "--run is not a regular expression"},
+		{"no such test", choice{run: []string{"Passes"}, suites: []string{"bad"}}, nil, "no test matches"},
+		{"patterns add up", choice{run: []string{"Fails", "Passes"}}, []string{"good/Passes", "bad/Fails"}, ""},
+		{"a misspelt pattern", choice{run: []string{"Fails", "Pases"}}, nil, `--run "Pases" matches no test`},
+		{"not a pattern", choice{run: []string{"("}}, nil, "--run is not a regular expression"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			chosen, err := test.from(fake(&cleaned))
@@ -227,7 +229,7 @@ func TestChoice(t *testing.T) {
 func outcomesOf(t *testing.T) result {
 	t.Helper()
 	var cleaned []string
-	tests, err := choice{pattern: "Passes|Skips|Fails|Panics"}.from(fake(&cleaned))
+	tests, err := choice{run: []string{"Passes|Skips|Fails|Panics"}}.from(fake(&cleaned))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,21 +28,23 @@ func (e entry) outcome(status bat.Status, reason string) bat.Outcome {
 
 // choice holds the flags that select tests.
 type choice struct {
-	pattern string   // matches SUITE/NAME; empty matches all
-	suites  []string // empty means all
-	skip    []string // patterns
-	shard   string   // I/N, or empty
-	quick   bool     // only the tests that are marked Quick
+	run    []string // patterns for SUITE/NAME; none means all
+	suites []string // empty means all
+	skip   []string // patterns
+	shard  string   // I/N, or empty
+	quick  bool     // only the tests that are marked Quick
 }
 
 // isDefault reports whether no flag asks for particular tests.
-func (c choice) isDefault() bool { return c.pattern == "" && len(c.suites) == 0 && c.shard == "" }
+func (c choice) isDefault() bool {
+	return strings.Join(c.run, "") == "" && len(c.suites) == 0 && c.shard == ""
+}
 
 // plan returns all tests of the shard in order, and marks those that a flag leaves out.
 func (c choice) plan(suites []bat.Suite) ([]entry, error) {
-	pattern, err := regexp.Compile(c.pattern)
+	run, err := matching("--run", c.run, entries(suites))
 	if err != nil {
-		return nil, terminal.Usage("--run is not a regular expression: %w", err)
+		return nil, err
 	}
 	names := suiteNames(suites)
 	for _, name := range c.suites {
@@ -50,7 +52,7 @@ func (c choice) plan(suites []bat.Suite) ([]entry, error) {
 			return nil, terminal.Usage("there is no suite %q; the suites are %s", name, strings.Join(names, ", "))
 		}
 	}
-	skip, err := c.skipped(entries(suites))
+	skip, err := matching("--skip", c.skip, entries(suites))
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +64,7 @@ func (c choice) plan(suites []bat.Suite) ([]entry, error) {
 		switch {
 		case len(c.suites) > 0 && !slices.Contains(c.suites, e.suite):
 			all[i].excludedBy = "--suite"
-		case !pattern.MatchString(e.name()):
+		case len(run) > 0 && !run[e.name()]:
 			all[i].excludedBy = "--run"
 		case c.quick && !e.test.Quick:
 			all[i].excludedBy = "--quick"
@@ -89,17 +91,17 @@ func selected(all []entry) []entry {
 	return slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return e.excludedBy != "" })
 }
 
-// skipped returns the names that --skip matches. A pattern without a match is an error: a typo
-// would run the very test that the user wants to avoid.
-func (c choice) skipped(all []entry) (map[string]bool, error) {
+// matching returns the names that a flag's patterns match. A pattern without a match is an error,
+// because a typo would silently change what is tested.
+func matching(flag string, patterns []string, all []entry) (map[string]bool, error) {
 	names := map[string]bool{}
-	for _, text := range c.skip {
+	for _, text := range patterns {
 		if text == "" { // an unset variable in a script
 			continue
 		}
 		pattern, err := regexp.Compile(text)
 		if err != nil {
-			return nil, terminal.Usage("--skip is not a regular expression: %w", err)
+			return nil, terminal.Usage("%s is not a regular expression: %w", flag, err)
 		}
 		matched := false
 		for _, e := range all {
@@ -108,7 +110,7 @@ func (c choice) skipped(all []entry) (map[string]bool, error) {
 			}
 		}
 		if !matched {
-			return nil, terminal.Usage("--skip %q matches no test; it is a regular expression for SUITE/NAME, and --list shows the tests", text)
+			return nil, terminal.Usage("%s %q matches no test; it is a regular expression for SUITE/NAME, and --list shows the tests", flag, text)
 		}
 	}
 	return names, nil

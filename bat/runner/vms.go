@@ -209,7 +209,7 @@ func (g *gate) makeLogs() (err error) {
 		g.logs, err = os.MkdirTemp("", "bat-logs-")
 		return err
 	}
-	if err := os.MkdirAll(g.vms.logs, 0o777); err != nil {
+	if err := writable(filepath.Join(g.vms.logs, "vm1"+journalSuffix)); err != nil {
 		return terminal.Usage("--logs: %w", err)
 	}
 	g.logs = g.vms.logs
@@ -245,6 +245,12 @@ func (g *gate) concludeVMs(err error) error {
 		return err
 	}
 	words := slices.Concat([]string{os.Args[0], "--vms", "1", "--keep"}, g.testFlags(), []string{"--run", "^(" + strings.Join(failed, "|") + ")$"})
+	if g.vms.logs != "" {
+		words = append(words, "--logs", g.vms.logs)
+	}
+	if n := count(g.result.outcomes, bat.NotRun); n > 0 {
+		err = fmt.Errorf("%w\n%d of %d tests were not run, so repeat the whole run once the failed ones pass.", err, n, len(g.planned))
+	}
 	for i, word := range words {
 		words[i] = terminal.Quote(word)
 	}
