@@ -58,7 +58,7 @@ func (c *command) restoreSnapshot() *cli.Command {
 	return &cli.Command{
 		Name: "restore", ArgsUsage: "[NAME] SNAPSHOT", Usage: "Return a stopped instance to a snapshot",
 		UsageText: "  ccloudvm snapshot restore vm1 before-upgrade", BashComplete: c.completeSnapshot,
-		Description: "Restores the disk, its size, the CPUs and the memory size. The disk's current content is lost,\nunless another snapshot has it.",
+		Description: "Restores the disk, its size, the CPUs and the memory size. The disk's current content is lost,\nunless another snapshot has it. An instance with --copy always gets such a snapshot.",
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
 			if err == nil && run.NArg() == 1 && snapshot != "" {

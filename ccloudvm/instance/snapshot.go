@@ -47,42 +47,48 @@ func (m *Manager) Snapshots(ctx context.Context, name string) ([]Snapshot, error
 // TakeSnapshot creates a snapshot and returns its name, which is generated if snapshot is empty. A
 // snapshot of a running instance is crash-consistent.
 func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string) (string, error) {
-	err := m.onDisk(ctx, name, "snapshot create", func(r *Record, monitor *qemu.Monitor) error {
-		list, err := m.Snapshots(ctx, name)
-		if err != nil {
-			return err
-		}
-		taken := func(s string) bool {
-			return slices.ContainsFunc(list, func(other Snapshot) bool { return other.Name == s })
-		}
-		if snapshot == "" {
-			for n := 1; snapshot == "" || taken(snapshot); n++ {
-				snapshot = "snapshot" + strconv.Itoa(n)
-			}
-		}
-		if taken(snapshot) {
-			return &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: fmt.Sprintf("%s already has a snapshot named %s", name, snapshot)}
-		}
-		if err := CheckName(snapshot); err != nil {
-			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("invalid snapshot name %q: use up to 63 letters, digits and dashes", snapshot)}
-		}
-		// Saved first: settings without a snapshot do no harm.
-		if r.Snapshots == nil {
-			r.Snapshots = map[string]snapshotSettings{}
-		}
-		r.Snapshots[snapshot] = snapshotSettings{CPUs: r.Spec.VM.CPUs, MemMiB: r.Spec.VM.MemMiB, Due: r.Due}
-		if err := m.save(r); err != nil {
-			return err
-		}
-		if monitor == nil {
-			return m.changeDisk(ctx, r, []string{"snapshot", "-c", snapshot})
-		}
-		if err := m.flush(ctx, r); err != nil {
-			return err
-		}
-		return monitor.SnapshotDisk(ctx, diskNode, snapshot)
+	err := m.onDisk(ctx, name, "snapshot create", func(r *Record, monitor *qemu.Monitor) (err error) {
+		snapshot, err = m.takeSnapshot(ctx, r, monitor, snapshot, "snapshot")
+		return err
 	})
 	return snapshot, err
+}
+
+// takeSnapshot is TakeSnapshot for a locked instance. A generated name begins with prefix.
+func (m *Manager) takeSnapshot(ctx context.Context, r *Record, monitor *qemu.Monitor, snapshot, prefix string) (string, error) {
+	list, err := m.Snapshots(ctx, r.Name)
+	if err != nil {
+		return "", err
+	}
+	taken := func(s string) bool {
+		return slices.ContainsFunc(list, func(other Snapshot) bool { return other.Name == s })
+	}
+	if snapshot == "" {
+		for n := 1; snapshot == "" || taken(snapshot); n++ {
+			snapshot = prefix + strconv.Itoa(n)
+		}
+	}
+	if taken(snapshot) {
+		return "", &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: fmt.Sprintf("%s already has a snapshot named %s", r.Name, snapshot)}
+	}
+	if err := CheckName(snapshot); err != nil {
+		return "", &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("invalid snapshot name %q: use up to 63 letters, digits and dashes", snapshot)}
+	}
+	// Saved first: settings without a snapshot do no harm.
+	if r.Snapshots == nil {
+		r.Snapshots = map[string]snapshotSettings{}
+	}
+	r.Snapshots[snapshot] = snapshotSettings{CPUs: r.Spec.VM.CPUs, MemMiB: r.Spec.VM.MemMiB, Due: r.Due}
+	if err := m.save(r); err != nil {
+		return "", err
+	}
+	if monitor == nil {
+		return snapshot, m.changeDisk(ctx, r, []string{"snapshot", "-c", snapshot})
+	}
+	if err := m.flush(ctx, r); err != nil {
+		return "", err
+	}
+	return snapshot, monitor.SnapshotDisk(ctx, diskNode, snapshot)
 }
 
 // flush makes the guest write its page cache to the disk.
@@ -98,7 +104,8 @@ func (m *Manager) flush(ctx context.Context, r *Record) error {
 }
 
 // RestoreSnapshot returns a stopped instance to a snapshot: the disk's content and size, the CPUs
-// and the memory size. The disk's current content is lost.
+// and the memory size. The disk's current content is lost, except that an instance with a copy of
+// a checkout gets a snapshot of it first: the guest may have work that the host lacks.
 func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) error {
 	return m.onDisk(ctx, name, "snapshot restore", func(r *Record, monitor *qemu.Monitor) error {
 		id, err := m.snapshotID(ctx, name, snapshot)
@@ -111,6 +118,13 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) er
 				state = ccloudvm.StateSuspended
 			}
 			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %s: stop it with `ccloudvm stop %[1]s`, then restore the snapshot", name, state)}
+		}
+		if r.Copy != nil {
+			kept, err := m.takeSnapshot(ctx, r, nil, "", "before-restore")
+			if err != nil {
+				return err
+			}
+			m.Waiting.say(Message, "%s may have work that you have not fetched, so its disk is kept as the snapshot %s; `ccloudvm snapshot delete %[1]s %[2]s` discards that", name, kept)
 		}
 		// -a looks for an ID first and then for a name, and a name may be another snapshot's ID.
 		if err := m.changeDisk(ctx, r, []string{"snapshot", "-a", id}); err != nil {

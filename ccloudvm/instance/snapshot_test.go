@@ -1,8 +1,10 @@
 package instance
 
 import (
+	"os/exec"
 	"testing"
 
+	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -23,5 +25,26 @@ func TestSnapshotsAreFoundByName(t *testing.T) {
 			t.Errorf("snapshot %q has %d GiB and %d MiB, %v", names[i], got.DiskGiB, got.MemMiB, err)
 		}
 		require.NoError(t, m.DeleteSnapshot(ctx, "web", names[i]))
+	}
+}
+
+func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
+	t.Parallel()
+	m, ctx := stoppedInstance(t), t.Context()
+	r, err := m.load("web")
+	require.NoError(t, err)
+	r.Copy = &gitcopy.Copy{Dir: t.TempDir()}
+	require.NoError(t, m.save(r))
+	disk := func(command string) error {
+		return exec.Command("qemu-io", "-c", command, m.Layout.file("web", diskFile)).Run()
+	}
+	_, err = m.TakeSnapshot(ctx, "web", "clean")
+	require.NoError(t, err)
+	require.NoError(t, disk("write -P 7 0 512"))
+	for _, snapshot := range []string{"clean", "clean", "before-restore1"} {
+		require.NoError(t, m.RestoreSnapshot(ctx, "web", snapshot))
+		if hasWork := disk("read -P 7 0 512") == nil; hasWork == (snapshot == "clean") {
+			t.Errorf("after restoring %s, the disk has the work: %t", snapshot, hasWork)
+		}
 	}
 }
