@@ -46,7 +46,11 @@ func (c *command) sayOutcome(ctx context.Context, m *instance.Manager, p *projec
 		c.say("It uses a key that stays on this host; after you change that, run `ccloudvm up --secret %s`.", secret)
 	}
 	if i.Remote != "" {
-		c.say("It works on a copy: `git fetch %s` gets its commits, and `git push %[1]s BRANCH` sends yours.", i.Remote)
+		fetch := "git fetch"
+		if r, err := m.Record(vm.Name); err == nil {
+			fetch = r.Copy.FetchCommand()
+		}
+		c.say("It works on a copy: `%s %s` gets its commits, and `git push %[2]s BRANCH` sends yours.", fetch, i.Remote)
 	}
 	for _, e := range endpoints {
 		c.sayEndpoint(vm, e, i.Egress.Restricted())

@@ -117,7 +117,7 @@ w'; chmod +x a; ln -s /etc/passwd link; echo x >local; echo local >>.git/info/ex
 			const objects = `find "$(git rev-parse --git-common-dir)" -type f | sort`
 			before := shell(t, c.Dir, objects)
 			require.NoError(t, c.Send(t.Context(), here{}))
-			const describe = `git status --porcelain; git diff --submodule=diff; git log --format=%H 2>/dev/null || true; git tag; git fsck --no-dangling 2>/dev/null`
+			const describe = `git status --porcelain; git diff --submodule=diff; git log --format=%H 2>/dev/null || true; git tag; git ls-files --recurse-submodules | grep ^lib/ || true; git fsck --no-dangling 2>/dev/null`
 			if got, want := shell(t, c.GuestDir, describe+`; [ -z "$(find . -name .env -o -name local)" ]`), shell(t, c.Dir, describe); got != want {
 				t.Errorf("the copy has:\n%s\nand the checkout:\n%s", got, want)
 			}

@@ -3,6 +3,8 @@ package gitcopy
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +31,15 @@ func (c *Copy) url(ctx context.Context, remote string) string {
 func (c *Copy) refs(ctx context.Context, remote string) []string {
 	list, _ := git(ctx, c.Dir, "for-each-ref", "--format=%(refname)", "refs/remotes/"+remote+"/")
 	return strings.Fields(list)
+}
+
+// FetchCommand returns the command with which the user fetches from the remote. By default, git
+// would ask a submodule's server for commits that only the guest has, and fail.
+func (c *Copy) FetchCommand() string {
+	if _, err := os.Lstat(filepath.Join(c.Dir, ".gitmodules")); err == nil {
+		return "git fetch --no-recurse-submodules"
+	}
+	return "git fetch"
 }
 
 // Register adds the guest's copy as a remote of the host's checkout. It takes the given name unless

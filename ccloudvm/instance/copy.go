@@ -3,6 +3,7 @@ package instance
 import (
 	"context"
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -99,11 +100,11 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 	}
 	switch {
 	case err != nil:
-		return refuse("cannot tell whether %s has work that you have not fetched (%v): fix that", name, err)
+		return refuse("cannot tell whether %s has work that you have not fetched (%v): %s", name, err, r.copyRemedy())
 	case len(work) == 0:
 		return nil
 	case work.OnBranches():
-		return refuse("%s has work that this host lacks (%s): run `git fetch %s` in %s", name, work, r.Copy.Remote, r.Copy.Dir)
+		return refuse("%s has work that this host lacks (%s): run `%s %s` in %s", name, work, r.Copy.FetchCommand(), r.Copy.Remote, r.Copy.Dir)
 	}
 	return refuse("%s has work that this host lacks (%s): keep it with `ccloudvm delete --fetch %[1]s`", name, work)
 }
@@ -119,9 +120,20 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 		refs, err = m.rescue(ctx, r)
 	}
 	if err != nil {
-		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("cannot fetch the work in %s (%v): fix that, or discard the work with `ccloudvm delete --force %[1]s`", name, err)}
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("cannot fetch the work in %s (%v): %s, or discard the work with `ccloudvm delete --force %[1]s`", name, err, r.copyRemedy())}
 	}
 	return refs, nil
+}
+
+// copyRemedy says what to do if the work in an instance's copy cannot be checked or fetched.
+func (r *Record) copyRemedy() string {
+	switch _, err := os.Stat(r.Copy.Dir); {
+	case !os.IsNotExist(err):
+		return "fix that"
+	case r.Project != nil && r.Throwaway == nil:
+		return "if you have moved the checkout, run `ccloudvm up` there first"
+	}
+	return "put the checkout back at " + r.Copy.Dir
 }
 
 func (m *Manager) startCopy(ctx context.Context, name string) (err error) {

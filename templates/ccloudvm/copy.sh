@@ -114,6 +114,9 @@ END
   git checkout-index --force --index -z --stdin < "$tmp/unclean"
 
   if [ -n "$head" ]; then git reset --quiet; else rm .git/index; fi
+  # Git ignores a submodule until it is initialised. That fails if .gitmodules does not list it.
+  git ls-files -z --stage | sed -zn 's/^160000 [^\t]*\t//p' |
+    xargs -0r sh -c 'for f; do [ ! -e "$f/.git" ] || git --literal-pathspecs submodule --quiet init -- "$f" 2> /dev/null || :; done' sh
   present=$(tree .git/index)
   git update-ref "$sent" "$(commit 'The files that the host has sent' "$present" "$head")"
   echo "$present"
