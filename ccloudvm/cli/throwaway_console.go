@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -45,13 +46,14 @@ func saveConsole(log, file string) (finish func() error, err error) {
 	}, nil
 }
 
-// A kernel's report of a panic fits these limits, without its call trace.
+// These limits fit the end of a kernel's report of a panic.
 const (
 	consoleTailLines = 20
 	consoleTailBytes = 8 << 10
 )
 
-// showConsoleTail prints the end of a console log that is about to be deleted.
+// showConsoleTail prints the end of a console log that is about to be deleted, and the reason of
+// any panic.
 func (c *command) showConsoleTail(log string) {
 	file, err := os.Open(log)
 	if err != nil {
@@ -64,8 +66,16 @@ func (c *command) showConsoleTail(log string) {
 	if len(lines) == 0 {
 		return
 	}
-	c.say("The end of the guest's console (--console FILE saves all of it, and --keep keeps the VM):")
-	for _, line := range lines[max(len(lines)-consoleTailLines, 0):] {
+	first := max(len(lines)-consoleTailLines, 0)
+	var earlier guest.Panics
+	for _, line := range lines[:first] {
+		earlier.Add([]byte(line))
+	}
+	if lines = lines[first:]; earlier.Last != "" {
+		lines = append([]string{earlier.Last, "…"}, lines...)
+	}
+	c.say("The end of the guest's console (--console FILE saves all of it):")
+	for _, line := range lines {
 		c.say("  %s", terminal.Printable(line))
 	}
 }

@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -254,7 +255,7 @@ func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (q
 func (m *Manager) shutDown(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
 	off := false
 	if monitor, err := qemu.Dial(context.WithoutCancel(ctx), m.socket(name, commandSocket)); err == nil {
-		off = awaitPowerOff(ctx, monitor, name, limit, m.Waiting)
+		off = m.awaitPowerOff(ctx, monitor, name, limit)
 		monitor.Close()
 	}
 	if !off && ctx.Err() != nil {
@@ -272,9 +273,9 @@ func (m *Manager) shutDown(ctx context.Context, name string, limit time.Duration
 const stopProgressEvery = 15 * time.Second
 
 // awaitPowerOff presses the power button until the guest is off, and reports whether that happened
-// within limit. It does not wait for a guest that is paused or has crashed.
-func awaitPowerOff(ctx context.Context, monitor *qemu.Monitor, name string, limit time.Duration, report Report) bool {
-	began, next := time.Now(), stopProgressEvery
+// within limit. It does not wait for a guest that is paused, has crashed or has halted.
+func (m *Manager) awaitPowerOff(ctx context.Context, monitor *qemu.Monitor, name string, limit time.Duration) bool {
+	began, next, report := time.Now(), stopProgressEvery, m.Waiting
 	for waited := time.Duration(0); waited < limit; waited = time.Since(began) {
 		switch status, err := monitor.Status(ctx); {
 		case ctx.Err() != nil:
@@ -282,6 +283,8 @@ func awaitPowerOff(ctx context.Context, monitor *qemu.Monitor, name string, limi
 		case errors.Is(err, qemu.ErrUnresponsive): // the host's disk may be busy
 		case status != qemu.Running:
 			return status == qemu.Off
+		case halted(m.Layout.ConsoleLog(name)):
+			return true
 		}
 		if waited >= next {
 			report.say(Message, "waiting for %s to shut down (%v of %v); to cut its power, press Ctrl-C and run `ccloudvm quit %[1]s`", name, next, limit)
@@ -293,6 +296,18 @@ func awaitPowerOff(ctx context.Context, monitor *qemu.Monitor, name string, limi
 	}
 	report.say(Message, "warning: %s did not shut down within %v, so its power is cut", name, limit)
 	return false
+}
+
+// halted reports whether a console log ends with Linux's last words after `halt`. Such a guest has
+// shut down, but ignores the power button.
+func halted(log string) bool {
+	const words = "reboot: System halted"
+	info, err := os.Stat(log)
+	if err != nil {
+		return false
+	}
+	end := Tail{Path: log, Offset: max(info.Size()-2*int64(len(words)), 0)}
+	return bytes.HasSuffix(bytes.TrimSpace(bytes.Join(end.Lines(), nil)), []byte(words))
 }
 
 // StopLimit returns how long an instance's guest may take to shut down.

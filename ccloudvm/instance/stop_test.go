@@ -3,6 +3,7 @@ package instance
 import (
 	"context"
 	"errors"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -44,7 +45,16 @@ func TestStopDoesNotWaitForAPausedGuest(t *testing.T) {
 	monitor, err := qemu.Dial(t.Context(), fake.Listen(t))
 	require.NoError(t, err)
 	defer monitor.Close()
-	if awaitPowerOff(t.Context(), monitor, "vm", time.Hour, nil) {
+	if testManager(t).awaitPowerOff(t.Context(), monitor, "vm", time.Hour) {
 		t.Error("the guest counts as shut down")
+	}
+}
+
+func TestStopDoesNotWaitForAHaltedGuest(t *testing.T) {
+	m := testManager(t)
+	emptyGuest(t, m, "vm")
+	require.NoError(t, os.WriteFile(m.Layout.ConsoleLog("vm"), []byte("[   20.5] reboot: System halted\r\n"), 0o600))
+	if how, err := m.Stop(t.Context(), "vm", time.Minute); err != nil || how != qemu.PowerOff {
+		t.Errorf("%s, %v", how, err)
 	}
 }

@@ -370,6 +370,9 @@ func (s *supervisor) event(e qemu.Event) string {
 		if e.Guest {
 			return shutDown
 		}
+		if e.Reason == "host-qmp-quit" {
+			return "its power was cut"
+		}
 		return "QEMU was told to quit (" + e.Reason + ")"
 	case qemu.GuestPanicked:
 		s.note(func(r *Run) { r.Broken = panicked })

@@ -94,7 +94,11 @@ func (p Prober) kvm(ctx context.Context) (trialResult, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return trialResult{Failure: device + " is missing (" + arch.Host().EnableKVM + ")"}, nil
 	case errors.Is(err, fs.ErrPermission):
-		return trialResult{Failure: "you may not open " + device + " (run `sudo usermod -aG kvm $USER` and log in again)"}, nil
+		remedy := "run `sudo usermod -aG kvm $USER` and log in again"
+		if info, err := os.Stat(device); err == nil && info.Mode()&0o060 != 0o060 {
+			remedy = "let the group kvm read and write it, " + remedy
+		}
+		return trialResult{Failure: "you may not open " + device + " (" + remedy + ")"}, nil
 	case err != nil:
 		return trialResult{Failure: fmt.Sprintf("cannot open %s (%v)", device, err)}, nil
 	}
