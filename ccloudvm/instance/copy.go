@@ -88,6 +88,9 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 	if err != nil || r.Copy == nil || !r.Complete {
 		return nil // a broken instance can be deleted
 	}
+	if err := m.checkDisplaced(ctx, r); err != nil {
+		return err
+	}
 	refuse := func(format string, args ...any) error {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(format, args...) + ", or discard the work with `ccloudvm delete --force " + name + "`"}
 	}
@@ -115,6 +118,9 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 	r, err := m.load(name)
 	if err != nil || r.Copy == nil || !r.Complete {
 		return nil, nil // a broken instance can be deleted
+	}
+	if err := m.checkDisplaced(ctx, r); err != nil {
+		return nil, err
 	}
 	if err = m.startCopy(ctx, name); err == nil {
 		refs, err = m.rescue(ctx, r)

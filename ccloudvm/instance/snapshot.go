@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -26,6 +27,10 @@ type snapshotSettings struct {
 	CPUs   int  `json:"cpus"`
 	MemMiB int  `json:"mem_mib"`
 	Due    bool `json:"due,omitempty"`
+
+	// Displaced marks the disk that a restore replaced, until it is restored itself. It may be the
+	// only place of work in a copy.
+	Displaced bool `json:"displaced,omitempty"`
 }
 
 // Snapshots lists the snapshots of an instance, oldest first.
@@ -120,11 +125,9 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) er
 			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %s: stop it with `ccloudvm stop %[1]s`, then restore the snapshot", name, state)}
 		}
 		if r.Copy != nil {
-			kept, err := m.takeSnapshot(ctx, r, nil, "", "before-restore")
-			if err != nil {
+			if err := m.keepDisplaced(ctx, r); err != nil {
 				return err
 			}
-			m.Waiting.say(Message, "%s may have work that you have not fetched, so its disk is kept as the snapshot %s; `ccloudvm snapshot delete %[1]s %[2]s` discards that", name, kept)
 		}
 		// -a looks for an ID first and then for a name, and a name may be another snapshot's ID.
 		if err := m.changeDisk(ctx, r, []string{"snapshot", "-a", id}); err != nil {
@@ -137,9 +140,41 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) er
 		r.Spec.VM.DiskGiB = info.gib()
 		if then, ok := r.Snapshots[snapshot]; ok { // earlier releases saved none
 			r.Spec.VM.CPUs, r.Spec.VM.MemMiB, r.Due = then.CPUs, then.MemMiB, then.Due
+			then.Displaced = false
+			r.Snapshots[snapshot] = then
 		}
 		return m.save(r)
 	})
+}
+
+// keepDisplaced takes a snapshot of the disk that a restore is about to replace.
+func (m *Manager) keepDisplaced(ctx context.Context, r *Record) error {
+	kept, err := m.takeSnapshot(ctx, r, nil, "", "before-restore")
+	if err != nil {
+		return err
+	}
+	settings := r.Snapshots[kept]
+	settings.Displaced = true
+	r.Snapshots[kept] = settings
+	m.Waiting.say(Message, "%s may have work that you have not fetched, so its disk is kept as the snapshot %s: %s", r.Name, kept, displacedRemedy(r.Name, kept))
+	return m.save(r)
+}
+
+// checkDisplaced returns an error if a restore has left work that deleting the instance may lose.
+func (m *Manager) checkDisplaced(ctx context.Context, r *Record) error {
+	for _, snapshot := range slices.Sorted(maps.Keys(r.Snapshots)) {
+		if !r.Snapshots[snapshot].Displaced {
+			continue
+		}
+		if _, err := m.snapshotID(ctx, r.Name, snapshot); !errors.Is(err, ccloudvm.ErrNotFound) {
+			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("the snapshot %s of %s may have work that you have not fetched: %s", snapshot, r.Name, displacedRemedy(r.Name, snapshot))}
+		}
+	}
+	return nil
+}
+
+func displacedRemedy(name, snapshot string) string {
+	return fmt.Sprintf("get it back with `ccloudvm snapshot restore %s %s`, or discard it with `ccloudvm snapshot delete %[1]s %[2]s`", name, snapshot)
 }
 
 // DeleteSnapshot deletes a snapshot without changing the disk's current content.

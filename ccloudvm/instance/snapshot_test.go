@@ -1,9 +1,12 @@
 package instance
 
 import (
+	"errors"
 	"os/exec"
+	"strings"
 	"testing"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -33,7 +36,7 @@ func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
 	m, ctx := stoppedInstance(t), t.Context()
 	r, err := m.load("web")
 	require.NoError(t, err)
-	r.Copy = &gitcopy.Copy{Dir: t.TempDir()}
+	r.Copy, r.Complete = &gitcopy.Copy{Dir: t.TempDir()}, true
 	require.NoError(t, m.save(r))
 	disk := func(command string) error {
 		return exec.Command("qemu-io", "-c", command, m.Layout.file("web", diskFile)).Run()
@@ -47,4 +50,18 @@ func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
 			t.Errorf("after restoring %s, the disk has the work: %t", snapshot, hasWork)
 		}
 	}
+
+	// before-restore1 is on the disk again, where delete looks for work.
+	for _, displaced := range []string{"before-restore2", "before-restore3"} {
+		_, fetching := m.Fetch(ctx, "web")
+		for _, err := range []error{m.CheckFetched(ctx, "web"), fetching} {
+			if !errors.Is(err, ccloudvm.ErrState) || !strings.Contains(err.Error(), "snapshot delete web "+displaced) {
+				t.Fatalf("%s does not prevent the deletion: %v", displaced, err)
+			}
+		}
+		require.NoError(t, m.DeleteSnapshot(ctx, "web", displaced))
+	}
+	r, err = m.load("web")
+	require.NoError(t, err)
+	require.NoError(t, m.checkDisplaced(ctx, r))
 }
