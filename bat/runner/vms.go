@@ -246,7 +246,7 @@ func (g *gate) concludeVMs(err error) error {
 	}
 	words := slices.Concat([]string{os.Args[0], "--vms", "1", "--keep"}, g.testFlags(), []string{"--run", "^(" + strings.Join(failed, "|") + ")$"})
 	if g.vms.logs != "" {
-		words = append(words, "--logs", g.vms.logs)
+		words = append(words, "--logs", filepath.Join(g.vms.logs, "repeat")) // this run's logs may explain a rare failure
 	}
 	if n := count(g.result.outcomes, bat.NotRun); n > 0 {
 		err = fmt.Errorf("%w\n%d of %d tests were not run, so repeat the whole run once the failed ones pass.", err, n, len(g.planned))

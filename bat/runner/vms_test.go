@@ -82,7 +82,7 @@ func TestRunInVMs(t *testing.T) {
 		"a skip fails":                      {"kvm", "", "--run First|Skips", 1, []string{"s/Skips"}, "1 passed, 1 failed, 0 skipped", ""},
 		"a policy allows a skip":            {"tcg", "", "--policy p.yaml --skip Crashes|Fails", 0, nil, "2 passed, 0 failed, 3 skipped", ""},
 		"a policy forbids the quick run":    {"tcg", "", "--policy p.yaml --quick", 1, []string{"s/Last"}, "1 passed, 1 failed, 3 skipped", ""},
-		"a failure can be repeated":         {"tcg", "", "--run First|Fails --time-scale 2", 1, []string{"s/Fails"}, "1 passed, 1 failed, 0 skipped", "--vms 1 --keep --time-scale 2 --run '^(s/Fails)$' --logs logs"},
+		"a failure can be repeated":         {"tcg", "", "--run First|Fails --time-scale 2", 1, []string{"s/Fails"}, "1 passed, 1 failed, 0 skipped", "--vms 1 --keep --time-scale 2 --run '^(s/Fails)$' --logs logs/repeat"},
 		"a crash keeps the earlier results": {"tcg", "", "--run First|Crashes|Last", 1, []string{"s/Crashes", "bat/VM"}, "1 passed, 1 failed, 0 skipped, 1 not run", "vm1 crashed"},
 		"another VM goes on after a crash":  {"tcg", "", "--run Crashes|Last --vms 2", 1, []string{"s/Crashes", "bat/VM"}, "1 passed, 1 failed, 0 skipped", "are in logs"},
 		"the VM does not start":             {"tcg", "boot", "", 2, []string{"bat/Setup"}, "", "vm1 did not start"},
