@@ -94,17 +94,17 @@ func TestDevelopmentVMGate(t *testing.T) {
 	g.leavesNoVM()
 }
 
-// TestDevelopmentVMGateStopsFaults plants three faults, each of which one quick test must find, and
-// then follows the advice to repeat them.
+// TestDevelopmentVMGateStopsFaults plants three faults, each of which its quick tests must find,
+// and then follows the advice to repeat them.
 //
 //test:slots 4
 func TestDevelopmentVMGateStopsFaults(t *testing.T) {
 	require.Release(t)
 	g := newGate(t)
 	var want []string
-	for _, fault := range []struct{ test, file, original, faulty string }{
+	for _, fault := range []struct{ tests, file, original, faulty string }{
 		{"workload/Node", "cluster/scheduler/placement/filters.go", "|| cluster.Labelled(", "|| !cluster.Labelled("},
-		{"volume/Data", "cluster/node/driver/container/volumes.go", "ReadOnly:    v.ReadOnly,", "ReadOnly: false,"},
+		{"volume/Data ceph/Shared", "cluster/node/driver/container/volumes.go", "ReadOnly:    v.ReadOnly,", "ReadOnly: false,"},
 		{"isolation/Underlay", "cluster/network/nftables.go", "neverRouted, blocked)),", "neverRouted, blocked)[:0]),"},
 	} {
 		file := filepath.Join(g.dir, fault.file)
@@ -114,11 +114,11 @@ func TestDevelopmentVMGateStopsFaults(t *testing.T) {
 			t.Fatalf("%s no longer has %q; plant the fault elsewhere", fault.file, fault.original)
 		}
 		require.NoError(t, os.WriteFile(file, bytes.Replace(text, []byte(fault.original), []byte(fault.faulty), 1), 0o644))
-		want = append(want, fault.test)
+		want = append(want, strings.Fields(fault.tests)...)
 	}
 	passes := g.start("make gate BAT_FLAGS=--quick")()
 	_, failed, _ := g.report()
-	if diff := cmp.Diff(want, failed); passes || diff != "" {
+	if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(failed))); passes || diff != "" {
 		t.Fatalf("the failed tests differ (-want +got):\n%s", diff)
 	}
 	g.leavesNoVM()
