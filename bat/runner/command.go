@@ -37,17 +37,11 @@ const packagedName = "ciao-bat"
 
 const usage = "Run the basic acceptance tests against a live cluster"
 
-const examples = `  bat                                  # all tests that are safe on this cluster
-  bat --suite smoke                    # a quick check; or select by name: --run 'network/.*IP'
-  bat --vms auto                       # on new clusters in throw-away VMs, without root
-  bat --policy gate.yaml --junit results.xml   # gate a release`
+const examples = `  bat --suite smoke                    # without flags, all tests that are safe on this cluster
+  bat --vms auto --junit results.xml   # gate a release in throw-away VMs, without root`
 
-const description = `bat tests the cluster that ciao would use, or else the one on this machine. It needs an operator's
-certificate, and works in temporary tenants. Disruptive tests evacuate nodes and kill daemons; they
-run only on an otherwise empty singlevm cluster, or with --disruptive.
-With --vms, no selected test may be skipped. Without KVM, the default selection is then --quick.
-Exit codes: 0 passed; 1 a test or the policy failed, or nothing ran; 2 usage error or unreachable
-cluster; 130 interrupted.`
+const description = `As an operator, bat tests the cluster that ciao would use, or else this machine's.
+Exit codes: 0 passed; 1 failed, or nothing ran; 2 usage error or no cluster; 130 interrupted.`
 
 // Main runs the command line and returns the exit code.
 func Main(ctx context.Context, version string, suites []bat.Suite, args []string, streams terminal.Streams) int {
@@ -120,10 +114,10 @@ type command struct {
 
 func (c *command) flags() []cli.Flag {
 	flags := []cli.Flag{
-		terminal.Repeated(&cli.StringFlag{Name: "run", Usage: "run only tests whose SUITE/NAME matches this regular `EXPRESSION`; repeatable"}, &c.choice.run),
+		terminal.Repeated(&cli.StringFlag{Name: "run", Usage: "run tests whose SUITE/NAME matches this regular `EXPRESSION`; repeatable"}, &c.choice.run),
 		&cli.StringSliceFlag{Name: "suite", Destination: &c.only, Usage: "run only these comma-separated `SUITES`"},
 		terminal.Repeated(&cli.StringFlag{Name: "skip", Usage: "skip tests whose SUITE/NAME matches this `EXPRESSION`; repeatable"}, &c.choice.skip),
-		&cli.BoolFlag{Name: "quick", Destination: &c.choice.quick, Usage: "run only a few tests of each suite"},
+		&cli.BoolFlag{Name: "quick", Destination: &c.choice.quick, Usage: "run a few tests of each suite; the default of --vms without KVM"},
 		&cli.StringFlag{Name: "shard", Destination: &c.choice.shard, Usage: "run part `I/N` of the suites, on a cluster of its own"},
 		&cli.StringFlag{Name: "policy", Destination: &c.policyFile, Usage: "fail on every skip that this `FILE` does not allow"},
 		&cli.BoolFlag{Name: "disruptive", Destination: &c.config.Disruptive, Usage: "run disruptive tests on any cluster; its users can lose data"},
@@ -137,7 +131,7 @@ func (c *command) flags() []cli.Flag {
 	}
 	return append(flags,
 		&cli.DurationFlag{Name: "timeout", Value: bat.DefaultTimeout, Destination: &c.limit, Usage: "`TIME` limit of each test; a few tests have a longer one"},
-		&cli.IntFlag{Name: "parallel", Value: defaultParallel, Destination: &c.options.parallel, Usage: "`NUMBER` of tests to run at a time; some always run alone, and emulated nodes halve the default"},
+		&cli.IntFlag{Name: "parallel", Value: defaultParallel, Destination: &c.options.parallel, Usage: "`NUMBER` of tests at a time; emulation halves the default"},
 		&cli.Float64Flag{Name: "time-scale", Destination: &c.scale, Usage: "multiply time limits by this `NUMBER` (default the cluster's own, or 1)"},
 		&cli.BoolFlag{Name: "verbose", Destination: &c.verbose, Usage: "also show the logs of tests that passed"},
 		&cli.BoolFlag{Name: "fail-fast", Destination: &c.options.failFast, Usage: "stop at the first failure"},

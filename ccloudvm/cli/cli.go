@@ -57,7 +57,6 @@ func (c *command) app(version string) *cli.App {
 		UsageText: `  ccloudvm setup                  # once: installs what is missing
   ccloudvm create debian-12       # takes a minute or two
   ccloudvm connect                # opens a shell in it
-  ccloudvm delete debian-12
   ccloudvm create ciao            # a VM with a ciao cluster in it`,
 		Description: exitHelp,
 		Commands: []*cli.Command{

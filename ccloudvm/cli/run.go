@@ -21,8 +21,7 @@ func (c *command) run() *cli.Command {
 	return &cli.Command{
 		Name: "run", Aliases: []string{"exec"}, ArgsUsage: "[NAME] -- COMMAND…", Usage: "Run a command in an instance, or in a throw-away VM",
 		UsageText: `  ccloudvm run -it vm1 -- top            # the only instance needs no name
-  ccloudvm run --rm -- make test         # in a new VM of this project
-  ccloudvm run --rm debian-12 -- uname -a`,
+  ccloudvm run --rm debian-12 -- uname -a  # in a new VM; without NAME, one of this project`,
 		Description: `Arguments reach the command unchanged. It gets the environment of your login shell in the guest.
 Inside a mounted directory it starts in the same directory of the guest, otherwise in your home.
 Standard input is passed on; in a "while read" loop, that needs -i.
