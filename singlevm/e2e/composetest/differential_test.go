@@ -54,6 +54,7 @@ func TestManualListsTheDifferences(t *testing.T) {
 	_, section, _ := strings.Cut(string(text), "\n## Differences from Docker Compose\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	_, rows, _ := strings.Cut(section, "|---|\n")
+	rows, _, _ = strings.Cut(rows, "\n\n") // a later table is about flags
 	var listed []difference
 	for _, row := range regexp.MustCompile(`(?m)^\| (.+?) \|`).FindAllStringSubmatch(rows, -1) {
 		listed = append(listed, difference(row[1]))
