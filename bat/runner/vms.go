@@ -234,7 +234,7 @@ func (g *gate) concludeVMs(err error) error {
 		}
 		return err
 	}
-	err = fmt.Errorf("%w\nThe console and the daemons' logs of each VM are in %s.", err, terminal.Quote(g.logs))
+	err = fmt.Errorf("%w\nThe console and the daemons' logs of each VM are in %s", err, terminal.Quote(g.logs))
 	var failed []string
 	for _, o := range g.result.outcomes {
 		if o.Status == bat.Failed && !g.leftOut(o.Name()) {
@@ -249,7 +249,7 @@ func (g *gate) concludeVMs(err error) error {
 		words = append(words, "--logs", filepath.Join(g.vms.logs, "repeat")) // this run's logs may explain a rare failure
 	}
 	if n := count(g.result.outcomes, bat.NotRun); n > 0 {
-		err = fmt.Errorf("%w\n%d of %d tests were not run, so repeat the whole run once the failed ones pass.", err, n, len(g.planned))
+		err = fmt.Errorf("%w\n%d of %d tests were not run, so repeat the whole run once the failed ones pass", err, n, len(g.planned))
 	}
 	for i, word := range words {
 		words[i] = terminal.Quote(word)
