@@ -94,8 +94,8 @@ func TestDevelopmentVMGate(t *testing.T) {
 	g.leavesNoVM()
 }
 
-// TestDevelopmentVMGateStopsFaults plants three faults, each of which its quick tests must find,
-// and then follows the advice to repeat them.
+// TestDevelopmentVMGateStopsFaults plants three faults, and checks that exactly the expected
+// tests fail. It then runs the command that the gate prints to repeat them.
 //
 //test:slots 4
 func TestDevelopmentVMGateStopsFaults(t *testing.T) {

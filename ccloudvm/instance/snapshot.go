@@ -28,8 +28,8 @@ type snapshotSettings struct {
 	MemMiB int  `json:"mem_mib"`
 	Due    bool `json:"due,omitempty"`
 
-	// Displaced marks the disk that a restore replaced, until it is restored itself. It may be the
-	// only place of work in a copy.
+	// Displaced marks a snapshot that was taken automatically before a restore. It may hold
+	// unfetched work, so it blocks deleting the instance. Restoring it clears the mark.
 	Displaced bool `json:"displaced,omitempty"`
 }
 
@@ -160,7 +160,7 @@ func (m *Manager) keepDisplaced(ctx context.Context, r *Record) error {
 	return m.save(r)
 }
 
-// checkDisplaced returns an error if a restore has left work that deleting the instance may lose.
+// checkDisplaced returns an error if the instance has a snapshot that is marked Displaced.
 func (m *Manager) checkDisplaced(ctx context.Context, r *Record) error {
 	for _, snapshot := range slices.Sorted(maps.Keys(r.Snapshots)) {
 		if !r.Snapshots[snapshot].Displaced {

@@ -51,7 +51,7 @@ func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
 		}
 	}
 
-	// before-restore1 is on the disk again, where delete looks for work.
+	// before-restore1 was restored, so only the two later snapshots block the deletion.
 	for _, displaced := range []string{"before-restore2", "before-restore3"} {
 		_, fetching := m.Fetch(ctx, "web")
 		for _, err := range []error{m.CheckFetched(ctx, "web"), fetching} {
