@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/hint"
+	"github.com/ciaocloud/ciao/internal/hostmemory"
 	"github.com/ciaocloud/ciao/internal/packages"
 	"github.com/ciaocloud/ciao/internal/rootless"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -112,7 +113,7 @@ func accelerator(ctx context.Context, p qemu.Prober) finding {
 }
 
 func memory(m *instance.Manager) finding {
-	total, available := instance.HostMemory()
+	total, available := hostmemory.Allowed().MiB()
 	if available < 1024 {
 		return finding{"memory", warning, fmt.Sprintf("only %d of %d MiB are free", available, total), "ccloudvm stop"}
 	}

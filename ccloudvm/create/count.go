@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
 
 // Several turns one request into count requests, for NAME-1 and so on. It fails before any work if
@@ -35,7 +36,7 @@ func Several(ctx context.Context, m *instance.Manager, req instance.CreateReques
 	if vm.HostIP != "" || vm.QEMUPort != 0 || slices.ContainsFunc(vm.Ports, func(p ccloudvm.Port) bool { return p.HostIP != "" }) {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "instances cannot share a port at a fixed address: omit the address, so that each has its own"}
 	}
-	if total, available := instance.HostMemory(); available > 0 && vm.MemMiB*count > available {
+	if total, available := hostmemory.Machine().MiB(); available > 0 && vm.MemMiB*count > available {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
 			"%d instances need %d MiB of memory and this host has %d MiB free (of %d): use a smaller --mem or --count", count, vm.MemMiB*count, available, total)}
 	}

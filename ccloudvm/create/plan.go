@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
 
 // Plan describes what [Instance] would create.
@@ -66,7 +67,7 @@ func Preview(ctx context.Context, m *instance.Manager, req instance.CreateReques
 		return plan, ccloudvm.HostError("cannot choose an accelerator", err)
 	}
 	plan.Host = Host{Accelerator: accelerator.Kind, NeedsMiB: r.Spec.VM.MemMiB + accelerator.OverheadMiB(r.Spec.VM.MemMiB)}
-	_, plan.Host.FreeMemoryMiB = instance.HostMemory()
+	_, plan.Host.FreeMemoryMiB = hostmemory.Allowed().MiB()
 	if plan.Host.FreeDiskMiB, err = m.Layout.FreeMiB(); err != nil {
 		return plan, ccloudvm.HostError("cannot use the state directory", err)
 	}

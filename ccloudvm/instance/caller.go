@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
 
 // Caller is who calls and from where; its values go into templates.
@@ -68,7 +69,7 @@ func (c Caller) login() (name string, uid, gid int) {
 func (c Caller) Workspace(ctx context.Context) workload.Workspace {
 	ws := workload.Workspace{Home: c.Home, GoPath: c.goPath(), Checkout: c.checkout()}
 	ws.User, ws.UID, ws.GID = c.login()
-	total, available := memory()
+	total, available := hostmemory.Allowed().MiB()
 	ws.HostShare = hostShare(runtime.NumCPU(), total, available)
 	identity := c.gitIdentity(ctx)
 	ws.GitUserName, ws.GitEmail = forTemplates(identity.name), forTemplates(identity.email)

@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/diskspace"
+	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
 
 // minFreeMiB is the free disk space that a start needs. With less, QEMU would pause the guest in
@@ -32,7 +32,7 @@ func (m *Manager) checkHost(vm ccloudvm.VM) error {
 				"%s is not installed: run `%s`, or install Debian's package %s", need[0], a.Setup(), need[1])}
 		}
 	}
-	if total, available := memory(); available > 0 && vm.MemMiB > available {
+	if total, available := hostmemory.Machine().MiB(); available > 0 && vm.MemMiB > available {
 		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
 			"the machine needs %d MiB of memory and this host has %d MiB free (of %d): use a smaller --mem or vm.mem_mib, or stop other instances", vm.MemMiB, available, total)}
 	}
@@ -53,30 +53,6 @@ func (m *Manager) checkHost(vm ccloudvm.VM) error {
 	return nil
 }
 
-// memory returns the host's total and available memory in MiB, or 0 where that is not known.
-func memory() (total, available int) {
-	f, err := os.Open("/proc/meminfo")
-	if err != nil {
-		return 0, 0
-	}
-	defer f.Close()
-	scanner := bufio.NewScanner(f)
-	for scanner.Scan() {
-		fields := strings.Fields(scanner.Text())
-		if len(fields) < 2 {
-			continue
-		}
-		kib, _ := strconv.Atoi(fields[1])
-		switch fields[0] {
-		case "MemTotal:":
-			total = kib / 1024
-		case "MemAvailable:":
-			available = kib / 1024
-		}
-	}
-	return total, available
-}
-
 func freeMiB(dir string) (int, error) {
 	space, err := diskspace.Of(dir)
 	return int(space.Free >> 20), err
@@ -95,9 +71,6 @@ func unprivilegedPorts() int {
 	}
 	return n
 }
-
-// HostMemory returns the host's total and available memory in MiB, or 0 where that is not known.
-func HostMemory() (total, available int) { return memory() }
 
 // FreeMiB is the free disk space where instances are made, or will be.
 func (l Layout) FreeMiB() (int, error) {

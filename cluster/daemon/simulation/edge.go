@@ -3,13 +3,8 @@ package simulation
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"math"
-	"os"
-	"path"
 	"runtime/debug"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -17,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/daemon/simulation/edgesim"
+	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
 
 // EdgeConfig describes a simulated edge.
@@ -74,45 +70,14 @@ func checkMemory(c EdgeConfig, available int64) error {
 // availableMemory returns the bytes that the machine, the control groups and `ulimit -v` still
 // allow. What cannot be read sets no limit.
 func availableMemory() int64 {
-	available := int64(math.MaxInt64)
-	proc, err := procfs.NewDefaultFS()
+	self, err := procfs.Self()
 	if err != nil {
-		return available
+		return math.MaxInt64
 	}
-	if info, err := proc.Meminfo(); err == nil && info.MemAvailableBytes != nil {
-		available = int64(*info.MemAvailableBytes)
-	}
-	self, err := proc.Self()
-	if err != nil {
-		return available
-	}
-	if groups, err := self.Cgroups(); err == nil {
-		available = min(available, cgroupLimit(os.DirFS("/sys/fs/cgroup"), groups))
-	}
+	available := hostmemory.Allowed().Available
 	var limit syscall.Rlimit
 	if stat, err := self.Stat(); err == nil && syscall.Getrlimit(syscall.RLIMIT_AS, &limit) == nil && limit.Cur < math.MaxInt64 {
 		available = min(available, max(int64(limit.Cur)-int64(stat.VSize), 0))
 	}
 	return available
-}
-
-// cgroupLimit returns the lowest memory limit of the groups and their parents, in cgroup v1 or v2.
-func cgroupLimit(root fs.FS, groups []procfs.Cgroup) int64 {
-	lowest := int64(math.MaxInt64)
-	for _, group := range groups {
-		mount, file := ".", "memory.max"
-		if len(group.Controllers) > 0 {
-			mount, file = strings.Join(group.Controllers, ","), "memory.limit_in_bytes"
-		}
-		for dir := path.Join("/", group.Path); ; dir = path.Dir(dir) {
-			text, _ := fs.ReadFile(root, path.Join(mount, dir, file))
-			if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
-				lowest = min(lowest, limit)
-			}
-			if dir == "/" {
-				break
-			}
-		}
-	}
-	return lowest
 }
