@@ -10,11 +10,10 @@ import (
 // nested KVM or parallel CPUs, because together they crash it (ADR 135). a comes from the prober,
 // so OneThread means an old QEMU, whose nested KVM only those workloads get that ask for it.
 func LimitNesting(a qemu.Accelerator, spec ccloudvm.Spec) qemu.Accelerator {
-	switch parallel := spec.VM.CPUs > 1; {
-	case a.Kind == qemu.KVM || !arch.Of(a.Arch).PC:
-	case !spec.RunsVMs() && (parallel || a.OneThread):
+	switch crashes := a.CrashesWhenNesting(spec.VM.CPUs); {
+	case !spec.RunsVMs() && (crashes || a.OneThread && arch.Of(a.Arch).PC):
 		a = a.WithoutNesting()
-	case parallel && !a.OneThread:
+	case crashes:
 		a.OneThread = true
 		a.Reason += " The guest's CPUs share one core, so that it can run VMs safely."
 	}

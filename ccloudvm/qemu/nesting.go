@@ -67,6 +67,12 @@ func racyVersion(banner string) string {
 	return fmt.Sprintf("%d.%d", major, minor)
 }
 
+// CrashesWhenNesting reports whether a guest with that many vCPUs would crash if it ran VMs. It
+// then needs [Accelerator.OneThread] or [Accelerator.WithoutNesting] (ADR 135).
+func (a Accelerator) CrashesWhenNesting(vcpus int) bool {
+	return a.Kind != KVM && arch.Of(a.Arch).PC && vcpus > 1 && !a.OneThread
+}
+
 // WithoutNesting returns an emulator whose processor lacks virtualisation.
 func (a Accelerator) WithoutNesting() Accelerator {
 	_, cpu := a.options(0, 0)

@@ -94,6 +94,21 @@ func TestLiveMoveKeepsTheCPU(t *testing.T) {
 	}
 }
 
+func TestParallelEmulatedCPUsCannotRunVMs(t *testing.T) {
+	require.Slow(t)
+	for _, model := range []string{"", "x86-64-v2"} {
+		for _, oneThread := range []bool{false, true} {
+			b := newBench(t).withModel(t, model)
+			b.accelerator = qemu.Accelerator{Kind: qemu.TCG, OneThread: oneThread}
+			described, err := b.blueprint(t.Context(), b.carrier(b.bootCPUID(t).ID), description{})
+			require.NoError(t, err)
+			if has := slices.Contains(described.Processor.Features, "svm"); has != oneThread {
+				t.Errorf("model %q, one thread %t: svm is %t", model, oneThread, has)
+			}
+		}
+	}
+}
+
 func TestBlueprintHasTheCPUOfThisBoot(t *testing.T) {
 	require.Slow(t)
 	b := newBench(t).withOlderCPU(t)

@@ -66,6 +66,9 @@ func (d *Driver) start(ctx context.Context, c carrier, confirm func(context.Cont
 		return err
 	}
 	accelerator.CPU = offered.cpu
+	if accelerator.CrashesWhenNesting(described.threads()) {
+		accelerator = accelerator.WithoutNesting()
+	}
 	if err := c.growRoot(ctx, described); err != nil { // the disk may be restored, or from an older generation
 		return err
 	}
