@@ -204,6 +204,8 @@ func TestChoice(t *testing.T) {
 		{"no such test", choice{run: []string{"Passes"}, suites: []string{"bad"}}, nil, "no test matches"},
 		{"patterns add up", choice{run: []string{"Fails", "Passes"}}, []string{"good/Passes", "bad/Fails"}, ""},
 		{"a misspelt pattern", choice{run: []string{"Fails", "Pases"}}, nil, `--run "Pases" matches no test`},
+		{"a misspelt alternative", choice{run: []string{"Fails|Pases"}}, nil, `--run "Pases" matches no test`},
+		{"alternatives in a group", choice{run: []string{"^good/(Fails|Passes)"}}, []string{"good/Passes"}, ""},
 		{"not a pattern", choice{run: []string{"("}}, nil, "--run is not a regular expression"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

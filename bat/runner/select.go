@@ -42,7 +42,7 @@ func (c choice) isDefault() bool {
 
 // plan returns all tests of the shard in order, and marks those that a flag leaves out.
 func (c choice) plan(suites []bat.Suite) ([]entry, error) {
-	run, err := matching("--run", c.run, entries(suites))
+	run, err := matching("--run", alternatives(c.run), entries(suites))
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +114,19 @@ func matching(flag string, patterns []string, all []entry) (map[string]bool, err
 		}
 	}
 	return names, nil
+}
+
+// alternatives splits each pattern of the form A|B, so that a typo in one part is noticed. A
+// pattern with groups, classes or escapes stays whole.
+func alternatives(patterns []string) (parts []string) {
+	for _, pattern := range patterns {
+		if split := strings.Split(pattern, "|"); strings.ContainsAny(pattern, `([\`) || slices.Contains(split, "") {
+			parts = append(parts, pattern)
+		} else {
+			parts = append(parts, split...)
+		}
+	}
+	return parts
 }
 
 // shard returns the suites of shard I/N. Suites that run one test at a time are the slowest, so
