@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -40,12 +41,24 @@ func ColumnsOf[T any](item reflect.Type, titles string, special map[string]func(
 }
 
 func fieldText(item reflect.Type, name string) func(any) string {
-	for _, field := range reflect.VisibleFields(item) {
+	for _, field := range visibleFields(item) {
 		if own, _, _ := strings.Cut(field.Tag.Get("json"), ","); own == name {
 			return func(item any) string { return Text(reflect.ValueOf(item).FieldByIndex(field.Index).Interface()) }
 		}
 	}
 	panic(fmt.Sprintf("%v has no field %s", item, name)) // a slip of the program
+}
+
+var knownFields sync.Map // reflect.Type to []reflect.StructField
+
+// visibleFields caches [reflect.VisibleFields], which a program would otherwise call for each column of
+// each command when it starts.
+func visibleFields(item reflect.Type) []reflect.StructField {
+	fields, found := knownFields.Load(item)
+	if !found {
+		fields, _ = knownFields.LoadOrStore(item, reflect.VisibleFields(item))
+	}
+	return fields.([]reflect.StructField)
 }
 
 // ConvertColumns returns the same columns for items of another type. One of the two types is an
