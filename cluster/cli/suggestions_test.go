@@ -173,6 +173,7 @@ func examplesOf(t *testing.T, habit othertools.Habit, phrase string) (lines []st
 // TestEveryHabit types each phrase and each flag of the dictionary. What is translated must run,
 // and so must what is suggested.
 func TestEveryHabit(t *testing.T) {
+	require.Slow(t)
 	parallel(t)
 	trial, tried := newTrial(t), map[string]bool{}
 	try := func(line string, runs bool) {

@@ -42,7 +42,7 @@ type year struct {
 }
 
 func TestYear(t *testing.T) {
-	require.Push(t)
+	require.Slow(t)
 	withChannels(t, false, func(t *testing.T, w *world) {
 		y := &year{world: w, expires: map[string]time.Time{}, told: map[string]time.Time{}, read: map[string]int{}}
 		w.fleet.startTime = 2 * time.Second
