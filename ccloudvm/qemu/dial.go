@@ -19,7 +19,12 @@ const maxBefore = 100
 // Dial connects to the QMP socket at path and takes part in the handshake. It gives up with
 // [ErrUnresponsive] when ctx, or ten seconds, pass without an answer.
 func Dial(ctx context.Context, path string) (*Monitor, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	return DialWithin(ctx, path, CallLimit)
+}
+
+// DialWithin is [Dial] with another limit for the handshake, and for each call of the monitor.
+func DialWithin(ctx context.Context, path string, limit time.Duration) (*Monitor, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", path)
@@ -33,13 +38,14 @@ func Dial(ctx context.Context, path string) (*Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("QMP handshake with %s: %w", path, err)
 	}
+	m.limit = limit
 	return m, nil
 }
 
 // Connect is the handshake of [Dial] on an open connection, which it takes over.
 func Connect(ctx context.Context, conn net.Conn) (*Monitor, error) {
 	m := &Monitor{
-		conn: conn, write: make(chan struct{}, 1), pending: make(map[string]chan message),
+		conn: conn, limit: CallLimit, write: make(chan struct{}, 1), pending: make(map[string]chan message),
 		events: newEvents(), ended: make(chan struct{}),
 	}
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })

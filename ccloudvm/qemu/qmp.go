@@ -39,14 +39,15 @@ func (e *CommandError) Error() string { return "QEMU refused " + e.Command + ": 
 // 200 KiB.
 const maxMessage = 16 << 20
 
-// callLimit ends calls whose context has no earlier deadline.
-const callLimit = 10 * time.Second
+// CallLimit is the default limit of a call whose context has no earlier deadline.
+const CallLimit = 10 * time.Second
 
 // Monitor is one QMP connection. Its methods may be called concurrently.
 type Monitor struct {
 	Version qmp.Version // of the QEMU at the other end
 
-	conn net.Conn
+	conn  net.Conn
+	limit time.Duration // of each call
 
 	write chan struct{} // one token: who holds it may write
 
@@ -161,7 +162,7 @@ func (m *Monitor) Raw(ctx context.Context) *raw.Monitor { return raw.NewMonitor(
 
 // call sends one command under an id of its own and waits for the reply to it.
 func (m *Monitor) call(ctx context.Context, c qmp.Command, file *os.File) (message, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := context.WithTimeout(ctx, m.limit)
 	defer cancel()
 	id, reply, err := m.enlist()
 	if err != nil {

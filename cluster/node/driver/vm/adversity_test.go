@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/node/driver"
 	"github.com/ciaocloud/ciao/cluster/node/driver/drivertest"
@@ -77,6 +78,15 @@ func TestFrozenQEMUDoesNotDelayOthers(t *testing.T) {
 	if status, err := b.Status(t.Context(), other.ID); err != nil || status.Condition != driver.Running {
 		t.Errorf("the other one is %+v, %v", status, err)
 	}
+}
+
+func TestSlowQEMUGetsTheTimeScale(t *testing.T) {
+	require.Slow(t)
+	b := newBench(t)
+	c := b.carrier(b.begin(t, b.instance()).ID)
+	require.NoError(t, b.Signal(syscall.SIGSTOP))
+	defer time.AfterFunc(qemu.CallLimit+time.Second, func() { _ = b.Signal(syscall.SIGCONT) }).Stop()
+	require.NoError(t, c.talk(t.Context(), func(monitor *qemu.Monitor) error { return monitor.Continue(t.Context()) }))
 }
 
 // attended has the driver look after its machines until the test ends.

@@ -184,6 +184,7 @@ func (m *immigrant) spawn(ctx context.Context, described description, b blueprin
 	}
 	limited, cancel := context.WithTimeout(ctx, d.Scaled(startWait))
 	defer cancel()
+	c.patience = d.Scaled(startWait)
 	if m.monitor, err = c.monitor(limited); err != nil && limited.Err() == nil {
 		return m.whyExited(ctx)
 	} else if err != nil {

@@ -148,6 +148,7 @@ func (d *Driver) spawn(ctx context.Context, c carrier, described description, ac
 func (c carrier) awaitAnswer(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	c.patience = limit
 	monitor, err := c.monitor(ctx)
 	if err == nil {
 		return monitor.Close()
@@ -171,7 +172,7 @@ func (c carrier) awaitAnswer(ctx context.Context, limit time.Duration) error {
 // monitor connects to QEMU, which serves one client at a time. So close the connection soon.
 func (c carrier) monitor(ctx context.Context) (monitor *qemu.Monitor, err error) {
 	err = c.short(monitorFile, func(path string) error {
-		monitor, err = qemu.Dial(ctx, path)
+		monitor, err = qemu.DialWithin(ctx, path, c.patience)
 		return err
 	})
 	return monitor, err

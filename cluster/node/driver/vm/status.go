@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
@@ -31,7 +32,8 @@ import (
 // It also has the files of QEMU's shim.
 type carrier struct {
 	shim.Carrier
-	arch arch.Arch
+	arch     arch.Arch
+	patience time.Duration // how long QEMU may take to answer
 }
 
 // description is machine.json.

@@ -155,4 +155,6 @@ func (d *Driver) choose(ctx context.Context) (qemu.Accelerator, error) {
 	return chosen, nil
 }
 
-func (d *Driver) carrier(id string) carrier { return carrier{d.Carrier(id), d.arch} }
+func (d *Driver) carrier(id string) carrier {
+	return carrier{d.Carrier(id), d.arch, max(qemu.CallLimit, d.Scaled(qemu.CallLimit))}
+}
