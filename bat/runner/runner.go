@@ -50,10 +50,12 @@ type running struct {
 func run(ctx context.Context, targets []target, tests []entry, o options, report reporter) {
 	r := &running{options: o, report: report}
 	for _, e := range tests {
+		// Tests of VMs run one at a time. An emulated node is too slow even for those that start a few.
+		boots := e.test.Kind == cluster.KindVM || e.test.StartsVMs && o.parallel <= emulatedParallel
 		switch {
 		case e.alone:
 			r.alone = append(r.alone, e)
-		case e.test.Kind == cluster.KindVM:
+		case boots:
 			r.machines = append(r.machines, e)
 		default:
 			r.others = append(r.others, e)

@@ -153,6 +153,19 @@ func TestSeveralAtATime(t *testing.T) {
 	})
 }
 
+func TestFewSlotsBootOneTestsVMsAtATime(t *testing.T) {
+	boots := bat.Test{Name: "Boots", StartsVMs: true, Run: func(context.Context, *bat.T) { time.Sleep(time.Second) }}
+	for parallel, want := range map[int]time.Duration{emulatedParallel: 2 * time.Second, defaultParallel: time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			runLocally(t.Context(), []entry{{suite: "one", test: boots}, {suite: "two", test: boots}}, 1, parallel)
+			if took := time.Since(began); took != want {
+				t.Errorf("with %d slots, two tests took %v, want %v", parallel, took, want)
+			}
+		})
+	}
+}
+
 func TestInterruptCleansUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
