@@ -50,7 +50,7 @@ type running struct {
 func run(ctx context.Context, targets []target, tests []entry, o options, report reporter) {
 	r := &running{options: o, report: report}
 	for _, e := range tests {
-		// Tests of VMs run one at a time. An emulated node is too slow even for those that start a few.
+		// Tests of VMs run one at a time. On an emulated node, so do other tests that start VMs.
 		boots := e.test.Kind == cluster.KindVM || e.test.StartsVMs && o.parallel <= emulatedParallel
 		switch {
 		case e.alone:

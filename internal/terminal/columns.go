@@ -51,8 +51,8 @@ func fieldText(item reflect.Type, name string) func(any) string {
 
 var knownFields sync.Map // reflect.Type to []reflect.StructField
 
-// visibleFields caches [reflect.VisibleFields], which a program would otherwise call for each column of
-// each command when it starts.
+// visibleFields caches [reflect.VisibleFields], which a program would otherwise call for each
+// column of each command when it starts.
 func visibleFields(item reflect.Type) []reflect.StructField {
 	fields, found := knownFields.Load(item)
 	if !found {
