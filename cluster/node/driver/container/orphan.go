@@ -44,7 +44,7 @@ func (d *Driver) endOrphan(ctx context.Context, containerID string) (was bool, e
 	d.log.Warn("ending what an earlier Docker Engine left of a container", "container", containerID, "left", left.String())
 	ctx, cancel := context.WithTimeout(ctx, orphanLimit)
 	defer cancel()
-	alone := 0 // how often there was no shim
+	lastShim := time.Now()
 	for !left.none() {
 		for _, group := range left.groups {
 			endGroup(group)
@@ -54,10 +54,9 @@ func (d *Driver) endOrphan(ctx context.Context, containerID string) (was bool, e
 				return true, err
 			}
 		}
-		if alone++; len(left.shims) > 0 {
-			alone = 0
-		}
-		if alone > patience {
+		if len(left.shims) > 0 {
+			lastShim = time.Now()
+		} else if time.Since(lastShim) > patience {
 			endBundles(left.bundles)
 		}
 		if err := wait.Sleep(ctx, 10*time.Millisecond); err != nil {
@@ -70,9 +69,9 @@ func (d *Driver) endOrphan(ctx context.Context, containerID string) (was bool, e
 	return true, nil
 }
 
-// patience is how many checks containerd has to remove its record of a container, before the driver
-// does it. A containerd that was killed may have forgotten the container.
-const patience = 200
+// patience is how long containerd has to remove its record of a container, before the driver does
+// it. A containerd that was killed, or whose clean-up timed out, never does.
+const patience = 3 * time.Second
 
 // endBundles removes containerd's own directory of a container, but nothing that is mounted there.
 func endBundles(bundles []string) {
