@@ -7,8 +7,8 @@ import (
 )
 
 // LimitNesting returns the accelerator that a workload boots with. An emulated guest gets either
-// nested KVM or parallel CPUs, because together they crash it (ADR 135). a comes from the prober,
-// so OneThread means an old QEMU, whose nested KVM only those workloads get that ask for it.
+// nested KVM or parallel CPUs, because together they crash it (ADR 135). If the prober has already
+// set a.OneThread, QEMU is older than 8.1, and only workloads that run VMs get nested KVM.
 func LimitNesting(a qemu.Accelerator, spec ccloudvm.Spec) qemu.Accelerator {
 	switch crashes := a.CrashesWhenNesting(spec.VM.CPUs); {
 	case !spec.RunsVMs() && (crashes || a.OneThread && arch.Of(a.Arch).PC):

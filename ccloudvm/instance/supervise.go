@@ -147,7 +147,9 @@ func (s *supervisor) noteStart(accelerator qemu.Accelerator, saved *suspension) 
 // resume starts the machine of a suspended guest and restores its RAM.
 func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process, error) {
 	s.record = s.record.with(saved.VM, saved.Shares)
-	if s.record.Spec.RunsVMs() { // 0.6 gave such a guest parallel threads; its saved state works with one
+	// Release 0.6 emulated such a guest with one thread for each vCPU, which crashes it (ADR 135).
+	// The saved state does not depend on the number of threads.
+	if s.record.Spec.RunsVMs() {
 		saved.Accelerator = LimitNesting(saved.Accelerator, s.record.Spec)
 	}
 	p, err := s.boot(ctx, saved.Accelerator, &saved)

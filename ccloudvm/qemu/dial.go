@@ -22,7 +22,8 @@ func Dial(ctx context.Context, path string) (*Monitor, error) {
 	return DialWithin(ctx, path, CallLimit)
 }
 
-// DialWithin is [Dial] with another limit for the handshake, and for each call of the monitor.
+// DialWithin is like [Dial], but uses limit as the timeout of the handshake and of each later
+// command on the returned monitor.
 func DialWithin(ctx context.Context, path string, limit time.Duration) (*Monitor, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

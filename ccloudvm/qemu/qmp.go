@@ -39,7 +39,7 @@ func (e *CommandError) Error() string { return "QEMU refused " + e.Command + ": 
 // 200 KiB.
 const maxMessage = 16 << 20
 
-// CallLimit is the default limit of a call whose context has no earlier deadline.
+// CallLimit is the default timeout of a QMP command.
 const CallLimit = 10 * time.Second
 
 // Monitor is one QMP connection. Its methods may be called concurrently.
@@ -47,7 +47,7 @@ type Monitor struct {
 	Version qmp.Version // of the QEMU at the other end
 
 	conn  net.Conn
-	limit time.Duration // of each call
+	limit time.Duration // timeout of each command
 
 	write chan struct{} // one token: who holds it may write
 

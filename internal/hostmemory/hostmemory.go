@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Memory is in bytes. It is zero if /proc cannot be read.
+// Memory holds the total and the available memory, in bytes. Both are zero if /proc cannot be read.
 type Memory struct {
 	Total     int64
 	Available int64 // includes caches that the kernel can drop
@@ -56,7 +56,7 @@ func allowed(root fs.FS) Memory {
 	return m
 }
 
-// used returns what a cgroup and its children hold, without the page cache.
+// used returns the memory in use by a cgroup and its children, excluding the page cache.
 func used(root fs.FS, dir string) int64 {
 	stat := numbers(root, path.Join(dir, "memory.stat"))
 	if rss, v1 := stat["total_rss"]; v1 {

@@ -33,7 +33,7 @@ import (
 type carrier struct {
 	shim.Carrier
 	arch     arch.Arch
-	patience time.Duration // how long QEMU may take to answer
+	patience time.Duration // timeout of each QMP command
 }
 
 // description is machine.json.
