@@ -104,14 +104,15 @@ func (r *running) next(ctx context.Context, on target, queue *[]entry) (e entry,
 
 // Run runs the tests whose SUITE/NAME matches a pattern, for a program with its own output. It
 // calls ended for each, never concurrently. All run at once, except those that must run alone. With
-// one CPU they run one at a time, because together they could time out.
+// one CPU, or on an emulated node, whose CPUs may share one core, they run one at a time, because
+// together they could time out.
 func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern string, ended func(bat.Outcome)) error {
 	tests, err := choice{run: []string{pattern}}.from(suites)
 	if err != nil {
 		return err
 	}
 	parallel := len(tests) + 1
-	if runtime.NumCPU() == 1 {
+	if runtime.NumCPU() == 1 || judged.NodeTimeScale() > 1 {
 		parallel = 1
 	}
 	run(ctx, []target{local{judged, bat.DefaultTimeout, judged.TimeScale}}, tests, options{parallel: parallel}, callback(ended))

@@ -7,10 +7,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/arch"
 )
 
-// Emulated says whether this machine is a guest that QEMU emulates (its TCG names its processors
-// so). Virtual machines run in it by an emulation of hardware virtualisation, by which QEMU 7.2 now
-// and then gives the guest's kernel an interrupt at the wrong moment: two of about forty machines
-// that booted took the whole guest down with them.
+// Emulated reports whether this machine is a guest that QEMU emulates. VMs in such a guest are very
+// slow, and can crash it unless one thread runs all its vCPUs (ADR 135).
 func Emulated() bool {
 	has := func(path, text string) bool {
 		content, err := os.ReadFile(path)
