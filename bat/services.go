@@ -1,8 +1,10 @@
 package bat
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -23,10 +25,18 @@ trap 'sleep 0.2; exit 0' TERM; busybox httpd -f -p %[3]d & wait`
 	return server
 }
 
+// QuickUpdate returns the policy with no pause between instances, and with a default deadline that
+// follows the time scale.
+func (c *Cluster) QuickUpdate(policy cluster.UpdatePolicy) cluster.UpdatePolicy {
+	policy.Stable = new(cluster.Duration(0))
+	policy.Deadline = cmp.Or(policy.Deadline, cluster.Duration(c.Scale(time.Duration(cluster.DefaultDeadline))))
+	return policy
+}
+
 // Serve creates or updates a service with the workload's name, and returns it when it is ready.
 func (n *Tenant) Serve(ctx context.Context, workload api.CreateWorkload, request api.PutService) api.Service {
 	n.provide(ctx, workload.Image)
-	request.Workload, request.Recipe, request.Update.Stable = workload.Name, &workload, new(cluster.Duration(0))
+	request.Workload, request.Recipe, request.Update = workload.Name, &workload, n.t.Cluster.QuickUpdate(request.Update)
 	_, err := n.API.PutService(ctx, workload.Name, request)
 	n.t.Need(err, "put service %s", workload.Name)
 	service, err := n.API.Service(ctx, workload.Name)

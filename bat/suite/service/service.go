@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
@@ -37,19 +38,17 @@ const server = `mkdir -p /tmp/www; echo "%s $(hostname)" > /tmp/www/index.html
 trap 'sleep 0.2; exit 0' TERM; httpd -f -p 8080 -h /tmp/www & wait`
 
 // apply applies a manifest with the service web, and waits for its update.
-func apply(ctx context.Context, t *bat.T, tenant *bat.Tenant, script string, count int, update map[string]any) bat.Said {
+func apply(ctx context.Context, t *bat.T, tenant *bat.Tenant, script string, count int, update cluster.UpdatePolicy) bat.Said {
 	web := t.Cluster.Container("web", script)
 	web.Requirements.VCPUs, web.Drain, web.Health = bat.ProbeVCPUs, cluster.StartFirst, t.Cluster.Health(cluster.Health{Port: 8080, Path: "/"})
 	manifest, err := json.Marshal(map[string]any{
 		"name":      "shop",
 		"workloads": []any{web},
-		"services":  []any{map[string]any{"name": "web", "workload": "web", "count": count, "update": update}},
+		"services":  []any{map[string]any{"name": "web", "workload": "web", "count": count, "update": t.Cluster.QuickUpdate(update)}},
 	})
 	t.Need(err, "write the manifest")
 	return t.Ciao(ctx, tenant.ID, "apply", "--wait", "-f", t.File(t.Name("manifest")+".json", manifest))
 }
-
-var quickly = map[string]any{"stable": "0s"}
 
 // client starts a container to send requests from. That also gives the tenant the tests' image.
 func client(ctx context.Context, t *bat.T, tenant *bat.Tenant) api.Instance {
@@ -63,12 +62,12 @@ func balancing(ctx context.Context, t *bat.T) {
 		tenant := t.Tenant(ctx)
 		return func() {
 			asker := client(ctx, t, tenant)
-			apply(ctx, t, tenant, fmt.Sprintf(server, colour), count, quickly).Works(t, "apply")
+			apply(ctx, t, tenant, fmt.Sprintf(server, colour), count, cluster.UpdatePolicy{}).Works(t, "apply")
 			tenant.Inside(ctx, asker, bat.Step{
 				Name:   "the answers come from " + want,
 				Script: fmt.Sprintf(`all() { [ "$(for n in $(seq 20); do wget -qO- http://web:8080/; done | sort -u | xargs)" = %q ]; }; within 5 all`, want),
 			})
-			if again := apply(ctx, t, tenant, fmt.Sprintf(server, colour), count, quickly).Works(t, "apply again"); strings.Count(again.Out, "unchanged") != 2 {
+			if again := apply(ctx, t, tenant, fmt.Sprintf(server, colour), count, cluster.UpdatePolicy{}).Works(t, "apply again"); strings.Count(again.Out, "unchanged") != 2 {
 				t.Errorf("the second apply changed something:\n%s", again.Out)
 			}
 		}
@@ -87,11 +86,11 @@ func update(ctx context.Context, t *bat.T) {
 		t.Need(err, "execute a shell in the client")
 		return said.Works(t, script).Out
 	}
-	apply(ctx, t, tenant, fmt.Sprintf(server, "v1"), 2, quickly).Works(t, "apply the first version")
+	apply(ctx, t, tenant, fmt.Sprintf(server, "v1"), 2, cluster.UpdatePolicy{}).Works(t, "apply the first version")
 	shell(requests + "\nwithin 10 test -s /tmp/answers")
-	apply(ctx, t, tenant, fmt.Sprintf(server, "v2"), 2, quickly).Works(t, "apply the second version")
+	apply(ctx, t, tenant, fmt.Sprintf(server, "v2"), 2, cluster.UpdatePolicy{}).Works(t, "apply the second version")
 
-	broken := apply(ctx, t, tenant, "trap 'exit 0' TERM; sleep 3600 & wait", 2, map[string]any{"stable": "0s", "deadline": "3s"})
+	broken := apply(ctx, t, tenant, "trap 'exit 0' TERM; sleep 3600 & wait", 2, cluster.UpdatePolicy{Deadline: cluster.Duration(3 * time.Second)})
 	if broken.Code != 4 || !strings.Contains(broken.Err, "was rolled back") {
 		t.Errorf("applying a broken version: exit code %d, expected 4 and a rollback: %s", broken.Code, broken.Err)
 	}
