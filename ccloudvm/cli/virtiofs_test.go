@@ -51,6 +51,23 @@ func TestDevelopmentVMVirtiofs(t *testing.T) {
 	p.must("mount", t.TempDir()+":/mnt/ro,ro,virtiofs")
 	p.usesVirtiofs()
 	p.must("run", "--", "du", "-s", ".cache")
+
+	p.must("suspend")
+	p.withOldVirtiofsd()
+	p.must("up")
+	p.must("run", "--", "sudo", "sh", "-ec", `findmnt -t virtiofs "$PWD"; mkdir -m 777 open; chown 4321:4321 open
+		setpriv --reuid 4321 --regid 4321 --clear-groups sh -c "echo written >open/file"`)
+	p.onHost("grep written open/file")
+}
+
+// withOldVirtiofsd hides the options that version 1.10 lacks. Debian has no package of it.
+func (p *binary) withOldVirtiofsd() {
+	dir := p.t.TempDir()
+	script := `#!/bin/sh
+[ "$1" != --help ] || exec echo --shared-dir
+exec '` + absolute("../instance/testdata/path/virtiofsd") + `' "$@"`
+	require.NoError(p.t, os.WriteFile(dir+"/virtiofsd", []byte(script), 0o755))
+	p.env = append(p.env, "PATH="+dir+":"+os.Getenv("PATH"))
 }
 
 // unpacked returns the directory with the files of a package of Debian 13.
