@@ -7,12 +7,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// lastEvents is the number of events attached to a failure.
-const lastEvents = 50
+// These bound what is attached to a failure.
+const (
+	lastEvents   = 50
+	maxConsoles  = 4 // for each tenant
+	consoleLines = 30
+)
 
 // examine collects diagnostics after a failure, before the cleanups. A part that cannot be read
 // holds the error instead.
@@ -21,13 +27,32 @@ func (c *Cluster) examine(ctx context.Context, t *T) []Artefact {
 	tenants := append([]string(nil), t.tenants...)
 	t.mu.Unlock()
 	artefacts := []Artefact{{"nodes", table(c.Operator.Nodes(ctx, ""))}, {"events", c.events(ctx)}}
+	logs := c.logs(ctx) // before the consoles, which can time out
 	for _, id := range tenants {
 		acting := c.Operator.ForTenant(id)
+		instances, err := acting.Instances(ctx, client.InstanceFilter{})
 		artefacts = append(artefacts,
-			Artefact{"instances of " + id, table(acting.Instances(ctx, client.InstanceFilter{}))},
+			Artefact{"instances of " + id, table(instances, err)},
 			Artefact{"CNCIs of " + id, table(acting.CNCIs(ctx))})
+		artefacts = append(artefacts, consoles(ctx, acting, instances)...)
 	}
-	return append(artefacts, c.logs(ctx)...)
+	return append(artefacts, logs...)
+}
+
+// consoles returns the end of the console of the first few VMs. A guest that hangs or crashes
+// while it boots leaves no other trace.
+func consoles(ctx context.Context, acting *client.Client, instances []api.Instance) (artefacts []Artefact) {
+	for _, instance := range instances {
+		if instance.Kind != cluster.KindVM || len(artefacts) == maxConsoles {
+			continue
+		}
+		var text strings.Builder
+		if err := acting.Logs(ctx, instance.ID, client.Logs{Tail: consoleLines}, &text); err != nil {
+			text.WriteString(err.Error())
+		}
+		artefacts = append(artefacts, Artefact{"console of " + instance.Name, terminal.Escape(text.String())})
+	}
+	return artefacts
 }
 
 func (c *Cluster) events(ctx context.Context) string {
