@@ -104,8 +104,7 @@ func (r *running) next(ctx context.Context, on target, queue *[]entry) (e entry,
 
 // Run runs the tests whose SUITE/NAME matches a pattern, for a program with its own output. It
 // calls ended for each, never concurrently. All run at once, except those that must run alone. With
-// one CPU, or on an emulated node, whose CPUs may share one core, they run one at a time, because
-// together they could time out.
+// one CPU, or on an emulated node, they run one at a time, because together they could time out.
 func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern string, ended func(bat.Outcome)) error {
 	tests, err := choice{run: []string{pattern}}.from(suites)
 	if err != nil {

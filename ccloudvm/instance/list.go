@@ -113,7 +113,7 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 		i.Mounts = withFileEvents(r.Shares, f.run, f.supervised)
 	}
 	if a := f.run.Accelerator; a.Kind != "" {
-		i.Accelerator = string(a.Kind)
+		i.Accelerator, i.CPUs = string(a.Kind), a.VCPUs(i.CPUs)
 		if a.Kind == qemu.TCG && a.Reason != "" {
 			i.Accelerator += ": " + a.Reason
 		}

@@ -148,9 +148,9 @@ func (s *supervisor) noteStart(accelerator qemu.Accelerator, saved *suspension) 
 func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process, error) {
 	s.record = s.record.with(saved.VM, saved.Shares)
 	// Release 0.6 emulated such a guest with one thread for each vCPU, which crashes it (ADR 135).
-	// The saved state does not depend on the number of threads.
-	if s.record.Spec.RunsVMs() {
-		saved.Accelerator = LimitNesting(saved.Accelerator, s.record.Spec)
+	// The saved state depends on the number of vCPUs, but not on the number of threads.
+	if spec := s.record.Spec; spec.RunsVMs() && saved.Accelerator.CrashesWhenNesting(spec.VM.CPUs) {
+		saved.Accelerator.OneThread = true
 	}
 	p, err := s.boot(ctx, saved.Accelerator, &saved)
 	if err == nil {

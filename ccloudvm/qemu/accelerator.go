@@ -31,6 +31,10 @@ type Accelerator struct {
 	// state of nested virtualisation (ADR 135).
 	OneThread bool `json:"one_thread,omitempty"`
 
+	// OneCPU gives the machine one vCPU, whatever [Machine.VCPUs] says. Nested VMs in an emulated
+	// guest are reliable only then (ADR 135).
+	OneCPU bool `json:"one_cpu,omitempty"`
+
 	// Reason says in one sentence why this accelerator was chosen, for users to read.
 	Reason string `json:"reason,omitempty"`
 

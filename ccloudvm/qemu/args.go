@@ -100,7 +100,8 @@ func (m Machine) seccomp() string {
 func (a *args) add(words ...string) { a.list = append(a.list, words...) }
 
 func (a *args) base(m Machine) {
-	accel, cpu := m.Accelerator.options(m.VCPUs, m.MemoryMiB)
+	vcpus := m.Accelerator.VCPUs(m.VCPUs)
+	accel, cpu := m.Accelerator.options(vcpus, m.MemoryMiB)
 	if m.Processor != nil && m.arch().PC {
 		cpu = a.processor(*m.Processor)
 	}
@@ -124,7 +125,7 @@ func (a *args) base(m Machine) {
 		a.add("-uuid", m.UUID)
 	}
 	a.add("-machine", machine, "-accel", accel, "-cpu", cpu,
-		"-smp", strconv.Itoa(m.VCPUs), "-m", memory,
+		"-smp", strconv.Itoa(vcpus), "-m", memory,
 		"-nodefaults", "-no-user-config", "-display", "none", "-vga", "none", "-sandbox", m.seccomp(),
 		"-object", "rng-random,id=rng0,filename=/dev/urandom", "-device", "virtio-rng-pci,rng=rng0")
 	if m.NoShutdown {

@@ -19,7 +19,7 @@ type Nesting struct {
 }
 
 // Nesting examines nested virtualisation under an accelerator. An emulated guest also needs
-// [Accelerator.OneThread] to use it safely.
+// [Accelerator.OneCPU] to use it reliably.
 func (p Prober) Nesting(_ context.Context, kind Kind) Nesting {
 	if a := arch.Of(p.Arch); !a.PC {
 		return Nesting{Problem: a.Name + " guests have no nested KVM"}
@@ -67,10 +67,18 @@ func racyVersion(banner string) string {
 	return fmt.Sprintf("%d.%d", major, minor)
 }
 
+// VCPUs returns the number of vCPUs that a machine gets if it asks for wanted.
+func (a Accelerator) VCPUs(wanted int) int {
+	if a.OneCPU {
+		return 1
+	}
+	return wanted
+}
+
 // CrashesWhenNesting reports whether a guest with that many vCPUs would crash if it ran VMs. It
 // then needs [Accelerator.OneThread] or [Accelerator.WithoutNesting] (ADR 135).
 func (a Accelerator) CrashesWhenNesting(vcpus int) bool {
-	return a.Kind != KVM && arch.Of(a.Arch).PC && vcpus > 1 && !a.OneThread
+	return a.Kind != KVM && arch.Of(a.Arch).PC && a.VCPUs(vcpus) > 1 && !a.OneThread
 }
 
 // WithoutNesting returns an emulator whose processor lacks virtualisation.
