@@ -50,8 +50,8 @@ type running struct {
 func run(ctx context.Context, targets []target, tests []entry, o options, report reporter) {
 	r := &running{options: o, report: report}
 	for _, e := range tests {
-		// Tests of the VM kind run one at a time. With few slots, as on an emulated node, every test
-		// that starts a VM joins that queue, because concurrent boots would time out.
+		// Tests of the VM kind run one at a time. With few slots, as on an emulated node, every
+		// test that starts a VM joins that queue, because concurrent boots would time out.
 		boots := e.test.Kind == cluster.KindVM || e.test.StartsVMs && o.parallel <= emulatedParallel
 		switch {
 		case e.alone:
