@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// These bound what is attached to a failure.
+// Limits on the diagnostics that are attached to a failed test.
 const (
 	lastEvents   = 50
 	maxConsoles  = 4 // for each tenant

@@ -7,8 +7,8 @@ import (
 )
 
 // LimitNesting returns the accelerator that a workload boots with. An emulated guest gets either
-// nested KVM or several CPUs (ADR 135). If the prober has set a.OneThread, QEMU is older than 8.1,
-// and only workloads that run VMs get nested KVM.
+// nested KVM or several CPUs (ADR 135). With QEMU before 8.1, which a.OneThread indicates, even a
+// guest with one CPU gets nested KVM only if its workload runs VMs.
 func LimitNesting(a qemu.Accelerator, spec ccloudvm.Spec) qemu.Accelerator {
 	switch several := spec.VM.CPUs > 1; {
 	case a.Kind == qemu.KVM || !arch.Of(a.Arch).PC:

@@ -147,8 +147,8 @@ func (s *supervisor) noteStart(accelerator qemu.Accelerator, saved *suspension) 
 // resume starts the machine of a suspended guest and restores its RAM.
 func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process, error) {
 	s.record = s.record.with(saved.VM, saved.Shares)
-	// Release 0.6 emulated such a guest with one thread for each vCPU, which crashes it (ADR 135).
-	// The saved state depends on the number of vCPUs, but not on the number of threads.
+	// A guest suspended by 0.6 may have several emulated vCPUs, and crash when it runs VMs (ADR
+	// 135). Its vCPU count cannot change on resume, so run all vCPUs on one host thread instead.
 	if spec := s.record.Spec; spec.RunsVMs() && saved.Accelerator.CrashesWhenNesting(spec.VM.CPUs) {
 		saved.Accelerator.OneThread = true
 	}

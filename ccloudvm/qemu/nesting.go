@@ -76,7 +76,8 @@ func (a Accelerator) VCPUs(wanted int) int {
 }
 
 // CrashesWhenNesting reports whether a guest with that many vCPUs would crash if it ran VMs. It
-// then needs [Accelerator.OneThread] or [Accelerator.WithoutNesting] (ADR 135).
+// then needs [Accelerator.OneCPU] or [Accelerator.WithoutNesting]. [Accelerator.OneThread] also
+// prevents the crash, but nested VMs may then hang (ADR 135).
 func (a Accelerator) CrashesWhenNesting(vcpus int) bool {
 	return a.Kind != KVM && arch.Of(a.Arch).PC && a.VCPUs(vcpus) > 1 && !a.OneThread
 }

@@ -69,8 +69,8 @@ func (d *Driver) endOrphan(ctx context.Context, containerID string) (was bool, e
 	return true, nil
 }
 
-// patience is how long containerd has to remove its record of a container, before the driver does
-// it. A containerd that was killed, or whose clean-up timed out, never does.
+// patience is how long the driver waits for containerd to delete a container's bundle directory,
+// before deleting it itself. containerd leaves the bundle behind if it is killed or times out.
 const patience = 3 * time.Second
 
 // endBundles removes containerd's own directory of a container, but nothing that is mounted there.

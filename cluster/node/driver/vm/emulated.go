@@ -7,8 +7,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/arch"
 )
 
-// Emulated reports whether this machine is a guest that QEMU emulates. VMs in such a guest are very
-// slow, and can crash it unless one thread runs all its vCPUs (ADR 135).
+// Emulated reports whether this machine is itself a VM that QEMU runs without KVM. Nested VMs are
+// then very slow, and reliable only if this machine has one vCPU (ADR 135).
 func Emulated() bool {
 	has := func(path, text string) bool {
 		content, err := os.ReadFile(path)
