@@ -19,9 +19,9 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -180,7 +180,7 @@ func BenchmarkList(b *testing.B) {
 	for i := range 50 {
 		supervisors = append(supervisors, p.empty(fmt.Sprintf("vm%d", i), i+1))
 	}
-	layout := instance.Layout{State: filepath.Join(p.home, "ccloudvm")}
+	layout := state.Layout{State: filepath.Join(p.home, "ccloudvm")}
 	stuck, err := qemu.Attach(layout.Dir("vm7"))
 	require.NoError(b, err)
 	require.NoError(b, exec.Command("kill", "-STOP", strconv.Itoa(stuck.PID)).Run())
@@ -201,14 +201,14 @@ func BenchmarkList(b *testing.B) {
 func (p *binary) empty(name string, number int) int {
 	t := p.t
 	t.Helper()
-	layout := instance.Layout{State: filepath.Join(p.home, "ccloudvm")}
+	layout := state.Layout{State: filepath.Join(p.home, "ccloudvm")}
 	require.NoError(t, os.MkdirAll(layout.Dir(name), 0o700))
 	disk := filepath.Join(layout.Dir(name), "disk.qcow2")
 	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", disk, "64M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	require.NoError(t, seed.Write(filepath.Join(layout.Dir(name), "seed.iso"), seed.Seed{InstanceID: name, Hostname: name}))
-	record, err := json.Marshal(instance.Record{
+	record, err := json.Marshal(state.Record{
 		Version: 1, Name: name, Workload: "empty", Complete: true, Accelerator: "tcg", Address: netip.AddrFrom4([4]byte{127, 211, 1, byte(number)}),
 		Image: image.Image{Disk: disk, Format: "qcow2"},
 		Spec:  ccloudvm.Spec{VM: ccloudvm.VM{MemMiB: 16, CPUs: 1, DiskGiB: 1}},

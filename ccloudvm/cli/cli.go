@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/hint"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -88,7 +89,7 @@ func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli
 		if err != nil {
 			return err
 		}
-		m.Migrate(run.Context)
+		m.Disks().MigrateAll(run.Context)
 		m.Collect(run.Context)
 		return do(run, m)
 	}
@@ -97,7 +98,7 @@ func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli
 // manager returns the Manager for the calling user.
 func (c *command) manager() (*instance.Manager, error) {
 	caller := instance.CallerOfProcess()
-	layout := instance.DefaultLayout(os.Getenv, caller.Home)
+	layout := state.DefaultLayout(os.Getenv, caller.Home)
 	store, err := image.Open("")
 	if err != nil {
 		return nil, err
@@ -120,6 +121,6 @@ func (c *command) manager() (*instance.Manager, error) {
 	}, nil
 }
 
-func prober(layout instance.Layout) qemu.Prober { return qemu.Prober{CacheDir: layout.Cache} }
+func prober(layout state.Layout) qemu.Prober { return qemu.Prober{CacheDir: layout.Cache} }
 
 func (c *command) log() *slog.Logger { return slog.New(slog.NewTextHandler(c.streams.Err, nil)) }

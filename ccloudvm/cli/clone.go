@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // changing is the category of the commands that copy or change an instance.
@@ -24,7 +25,7 @@ random seed. Ports bound to an explicit host address stay with the original.`,
 			made, err := m.Clone(run.Context, name, run.Args().Get(1))
 			if err == nil && start {
 				err = c.watch(&several{alone: true}, made.Name, func(report instance.Report) (ccloudvm.Instance, error) {
-					return m.Start(run.Context, made.Name, instance.Overrides{}, report)
+					return m.Start(run.Context, made.Name, state.Overrides{}, report)
 				})
 			}
 			if err == nil {

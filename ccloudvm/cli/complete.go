@@ -12,7 +12,7 @@ import (
 func (c *command) completeInstance(run *cli.Context) {
 	c.complete(run, func(m *instance.Manager) []string {
 		// without any there is nothing to complete, and no error disturbs the line
-		names, _ := m.Names()
+		names, _ := m.Layout.Names()
 		return names
 	})
 }

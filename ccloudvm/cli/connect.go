@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -60,11 +61,11 @@ command, use ` + "`ccloudvm run vm1 -- COMMAND`.",
 // offer asks whether to create or start an instance, if needed, and returns the name to connect to.
 func (c *command) offer(ctx context.Context, m *instance.Manager, name string) (string, error) {
 	p, _ := project.Current(m) // Resolve reports the error
-	if names, err := m.Names(); err == nil && p == nil && len(names) == 0 && name == "" {
+	if names, err := m.Layout.Names(); err == nil && p == nil && len(names) == 0 && name == "" {
 		if !c.agreed(ctx, "There are no instances yet. Create one from "+standard+"? It takes a minute or two.") {
 			return name, nil
 		}
-		return c.made(ctx, m, instance.CreateRequest{Workload: standard, Accelerator: "auto"})
+		return c.made(ctx, m, state.CreateRequest{Workload: standard, Accelerator: "auto"})
 	}
 	resolved, err := m.Resolve(name)
 	if err != nil {
@@ -76,7 +77,7 @@ func (c *command) offer(ctx context.Context, m *instance.Manager, name string) (
 		return name, nil
 	}
 	return resolved, c.watch(&several{alone: true}, resolved, func(report instance.Report) (ccloudvm.Instance, error) {
-		return m.Start(ctx, resolved, instance.Overrides{}, report)
+		return m.Start(ctx, resolved, state.Overrides{}, report)
 	})
 }
 

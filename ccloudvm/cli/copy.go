@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -31,7 +32,7 @@ func (c *command) copy() *cli.Command {
 			&cli.BoolFlag{Name: "to-host", Aliases: []string{"t"}, Destination: &toHost, Usage: "copy from the guest to the host"},
 		},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
-			names, err := m.Names()
+			names, err := m.Layout.Names()
 			if err != nil {
 				return err
 			}
@@ -111,7 +112,7 @@ func inInstance(word string, instances []string) (name, path string, err error) 
 			return "", "", terminal.Usage("%s: cannot choose the user for a copy; write %s:%s", word, host, path)
 		}
 	}
-	if !ok || instance.CheckName(name) != nil {
+	if !ok || state.CheckName(name) != nil {
 		return "", "", nil
 	}
 	if slices.Contains(instances, name) {

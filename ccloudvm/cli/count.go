@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -18,7 +19,7 @@ const maxCount = 254
 
 // createSeveral makes NAME-1, NAME-2 and so on. The first is made alone, because the others start
 // from what that leaves. Where one fails, the others stay.
-func (c *command) createSeveral(ctx context.Context, m *instance.Manager, req instance.CreateRequest, count int) error {
+func (c *command) createSeveral(ctx context.Context, m *instance.Manager, req state.CreateRequest, count int) error {
 	if count < 1 || count > maxCount {
 		return terminal.Usage("--count %d: must be from 1 to %d", count, maxCount)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -26,7 +27,7 @@ func (c *command) create() *cli.Command {
 	var config []string
 	var debug bool
 	var count int
-	req := instance.CreateRequest{}
+	req := state.CreateRequest{}
 	return &cli.Command{
 		Name: "create", Aliases: []string{"launch"}, ArgsUsage: "[WORKLOAD|FILE]", Usage: "Create an instance from a workload",
 		UsageText: `  ccloudvm create debian-12 --name web --mem 2G --port 8080:80
@@ -100,7 +101,7 @@ func (c *command) goOn(run *cli.Context, m *instance.Manager, name string, o *ma
 	if err != nil {
 		return err
 	}
-	var req instance.CreateRequest
+	var req state.CreateRequest
 	if req.Overrides.Egress, err = o.allowList(); err != nil {
 		return err
 	}
@@ -116,7 +117,7 @@ func (c *command) goOn(run *cli.Context, m *instance.Manager, name string, o *ma
 }
 
 // made creates an instance and returns its name.
-func (c *command) made(ctx context.Context, m *instance.Manager, req instance.CreateRequest) (string, error) {
+func (c *command) made(ctx context.Context, m *instance.Manager, req state.CreateRequest) (string, error) {
 	return c.creating(ctx, m, func(show *progress) (ccloudvm.Instance, error) {
 		if inspect := req.Inspect; inspect != nil {
 			req.Inspect = func(userData []byte) { show.aside(func() { inspect(userData) }) }

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/hint"
 	"github.com/ciaocloud/ciao/internal/hostmemory"
@@ -171,7 +172,7 @@ func linger(ctx context.Context) finding {
 	if _, err := os.Stat("/run/systemd/system"); err != nil || os.Geteuid() == 0 {
 		return finding{check, fine, "instances keep running", ""}
 	}
-	if instance.Lingers(ctx) {
+	if supervisor.Lingers(ctx) {
 		return finding{check, fine, "instances keep running (linger is on)", ""}
 	}
 	return finding{check, warning, "systemd may shut your instances down when you log out", fmt.Sprint("sudo loginctl enable-linger ", os.Getuid())}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -32,7 +33,7 @@ func (c *command) edit() *cli.Command {
 }
 
 // change edits an instance and lists the changes that need a restart.
-func (c *command) change(run *cli.Context, m *instance.Manager, name string, o instance.Overrides, without instance.Removal) error {
+func (c *command) change(run *cli.Context, m *instance.Manager, name string, o state.Overrides, without instance.Removal) error {
 	later, err := m.Edit(run.Context, name, o, without)
 	if err == nil && len(o.Mounts) > 0 {
 		if i, err := m.Get(run.Context, name); err == nil {
@@ -54,7 +55,7 @@ const sharing = "Forward ports and mount host directories"
 // onWords makes the action of a verb with the arguments [NAME] WORD…
 func (c *command) onWords(do func(run *cli.Context, m *instance.Manager, name string, words []string) error) cli.ActionFunc {
 	return c.with(func(run *cli.Context, m *instance.Manager) error {
-		names, err := m.Names()
+		names, err := m.Layout.Names()
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -30,7 +32,7 @@ func (m *machine) sandboxFlags() []cli.Flag {
 var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
 // sandbox parses those flags.
-func (m *machine) sandbox(o *instance.Overrides) (err error) {
+func (m *machine) sandbox(o *state.Overrides) (err error) {
 	if o.Egress, err = m.allowList(); err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func entries(flag string, values []string) (list ccloudvm.Egress, err error) {
 // handOver is the command that QEMU runs for each connection of a sandboxed guest.
 func handOver() *cli.Command {
 	return &cli.Command{
-		Name: instance.HandOverCommand, ArgsUsage: "SOCKET", Usage: "Pass standard input to an instance's egress proxy", Hidden: true,
+		Name: supervisor.HandOverCommand, ArgsUsage: "SOCKET", Usage: "Pass standard input to an instance's egress proxy", Hidden: true,
 		Action: func(run *cli.Context) error {
 			egress.HandOver(os.Stdin, run.Args().First())
 			return nil

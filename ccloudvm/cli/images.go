@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/create"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
@@ -39,7 +40,7 @@ func (c *command) listImages() *cli.Command {
 	return c.output.For(&cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "List images and layers", UsageText: "  ccloudvm image list",
 		Action: c.with(func(_ *cli.Context, m *instance.Manager) error {
-			list, err := c.usage(m, func(u instance.Usage) bool { return u.What == "image" || u.What == "layer" })
+			list, err := c.usage(m, func(u disks.Usage) bool { return u.What == "image" || u.What == "layer" })
 			if err != nil {
 				return err
 			}
@@ -146,7 +147,7 @@ func (c *command) du() *cli.Command {
 	return c.output.For(&cli.Command{
 		Name: "du", Aliases: []string{"df"}, Usage: "Show disk usage", UsageText: "  ccloudvm du", Category: keeping,
 		Action: c.with(func(_ *cli.Context, m *instance.Manager) error {
-			list, err := c.usage(m, func(instance.Usage) bool { return true })
+			list, err := c.usage(m, func(disks.Usage) bool { return true })
 			if err != nil {
 				return err
 			}
@@ -155,20 +156,20 @@ func (c *command) du() *cli.Command {
 	})
 }
 
-var usageColumns = []terminal.Column[instance.Usage]{
-	{Title: "what", Value: func(u instance.Usage) string { return u.What }},
-	{Title: "name", Value: func(u instance.Usage) string { return u.Name }},
-	{Title: "size", Value: func(u instance.Usage) string { return humanize.IBytes(uint64(u.Bytes)) }},
-	{Title: "used by", Value: func(u instance.Usage) string { return strings.Join(u.UsedBy, ", ") }},
-	{Title: "path", Value: func(u instance.Usage) string { return u.Path }},
+var usageColumns = []terminal.Column[disks.Usage]{
+	{Title: "what", Value: func(u disks.Usage) string { return u.What }},
+	{Title: "name", Value: func(u disks.Usage) string { return u.Name }},
+	{Title: "size", Value: func(u disks.Usage) string { return humanize.IBytes(uint64(u.Bytes)) }},
+	{Title: "used by", Value: func(u disks.Usage) string { return strings.Join(u.UsedBy, ", ") }},
+	{Title: "path", Value: func(u disks.Usage) string { return u.Path }},
 }
 
-func (c *command) usage(m *instance.Manager, wanted func(instance.Usage) bool) (list []instance.Usage, err error) {
+func (c *command) usage(m *instance.Manager, wanted func(disks.Usage) bool) (list []disks.Usage, err error) {
 	store, err := image.Open("")
 	if err != nil {
 		return nil, err
 	}
-	all, err := m.Disk(store)
+	all, err := m.Disks().Usage(store)
 	for _, u := range all {
 		if wanted(u) {
 			list = append(list, u)
@@ -207,7 +208,7 @@ func (c *command) prune(name, usage string, downloads bool) *cli.Command {
 				verb = "to remove"
 			}
 			c.say("%s %s", humanize.IBytes(sum), verb)
-			names, _ := m.Names() // Prune has reported any error
+			names, _ := m.Layout.Names() // Prune has reported any error
 			for _, name := range names {
 				if r, err := m.Record(name); err == nil && downloads && r.Orphaned() != "" {
 					c.say("%s is kept, although %s.", name, r.Orphaned())

@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -132,7 +133,7 @@ func sessionError(ctx context.Context, m *instance.Manager, name string, err err
 	var exit *guest.ExitError
 	switch {
 	case errors.Is(err, guest.ErrShell):
-		return ccloudvm.GuestError(err, "%v%s", err, m.Hint(name, instance.ConsoleHint(name)))
+		return ccloudvm.GuestError(err, "%v%s", err, m.Hint(name, state.ConsoleHint(name)))
 	case errors.As(err, &exit):
 		return terminal.Silent(err)
 	case err != nil && ctx.Err() == nil:
@@ -203,10 +204,10 @@ func (c *command) handOver(ctx context.Context, cmd *guest.Command) (restore fun
 }
 
 // afterLoss explains a lost connection to a guest that has not crashed.
-func afterLoss(name string, state ccloudvm.State, start string) (fact, advice string) {
-	if state == ccloudvm.StateStopped || state == ccloudvm.StateSuspended {
-		return fmt.Sprintf("; %s was %s", name, state), "start it with `" + start + "`"
+func afterLoss(name string, now ccloudvm.State, start string) (fact, advice string) {
+	if now == ccloudvm.StateStopped || now == ccloudvm.StateSuspended {
+		return fmt.Sprintf("; %s was %s", name, now), "start it with `" + start + "`"
 	}
 	return "; " + name + " may be shutting down or rebooting",
-		"see `ccloudvm status " + name + "`; if it stays unreachable, " + instance.ConsoleHint(name)
+		"see `ccloudvm status " + name + "`; if it stays unreachable, " + state.ConsoleHint(name)
 }

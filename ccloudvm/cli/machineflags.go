@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -68,8 +69,8 @@ func (m *machine) limit(ctx context.Context) (context.Context, context.CancelFun
 }
 
 // overrides parses the flags.
-func (m *machine) overrides(run *cli.Context) (instance.Overrides, error) {
-	o := instance.Overrides{MemMiB: m.mem, CPUs: m.cpus, DiskGiB: m.disk, QEMUPort: m.qemuPort, HostIP: m.hostIP, Networks: m.networks}
+func (m *machine) overrides(run *cli.Context) (state.Overrides, error) {
+	o := state.Overrides{MemMiB: m.mem, CPUs: m.cpus, DiskGiB: m.disk, QEMUPort: m.qemuPort, HostIP: m.hostIP, Networks: m.networks}
 	for flag, value := range map[string]int{"mem": m.mem, "cpus": m.cpus, "disk": m.disk, "qemuport": m.qemuPort} {
 		if run.IsSet(flag) && value <= 0 {
 			return o, terminal.Usage("--%s %d: it must be greater than 0", flag, value)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 func (c *command) mount() *cli.Command {
@@ -42,7 +43,7 @@ func (c *command) unmount() *cli.Command {
 					words[i] = as.InGuest()
 				}
 			}
-			return c.change(run, m, name, instance.Overrides{}, instance.Removal{Mounts: words})
+			return c.change(run, m, name, state.Overrides{}, instance.Removal{Mounts: words})
 		}),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -38,7 +39,7 @@ ADDRESS is the instance's own. Several host ports may be forwarded to one guest 
 			if err != nil {
 				return err
 			}
-			if err := c.change(run, m, name, instance.Overrides{Ports: ports, KeepPorts: true}, instance.Removal{}); err != nil {
+			if err := c.change(run, m, name, state.Overrides{Ports: ports, KeepPorts: true}, instance.Removal{}); err != nil {
 				return err
 			}
 			i, err := m.Get(run.Context, name)
@@ -77,7 +78,7 @@ func (c *command) removePorts() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return c.change(run, m, name, instance.Overrides{}, instance.Removal{Ports: ports})
+			return c.change(run, m, name, state.Overrides{}, instance.Removal{Ports: ports})
 		}),
 	}
 }
@@ -189,7 +190,7 @@ func parsePorts(text string) ([]ccloudvm.Port, error) {
 		numbers[i] = int(n)
 	}
 	host, lastHost, guest, lastGuest := numbers[0], cmp.Or(numbers[1], numbers[0]), numbers[2], cmp.Or(numbers[3], numbers[2])
-	first := ccloudvm.Port{Host: host, Guest: guest, HostIP: instance.HostIP(match[1])}
+	first := ccloudvm.Port{Host: host, Guest: guest, HostIP: state.HostIP(match[1])}
 	if strings.EqualFold(match[6], ccloudvm.UDP) {
 		first.Protocol = ccloudvm.UDP
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -110,7 +111,7 @@ func copyFlag(o *project.Options) cli.Flag {
 }
 
 // sourceFlags say how a new VM is made. from is for chooseSources.
-func sourceFlags(req *instance.CreateRequest, from *string) []cli.Flag {
+func sourceFlags(req *state.CreateRequest, from *string) []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "accel", Value: "auto", Destination: &req.Accelerator, Usage: "`ACCELERATOR` of new VMs: " + strings.Join(accelerators, ", ")},
 		&cli.StringFlag{Name: "image", Value: "auto", Destination: from, Usage: "`SOURCE` of the base image: auto, build or download"},
@@ -141,7 +142,7 @@ func (c *command) attend(ctx context.Context, m *instance.Manager, o *project.Op
 }
 
 // chooseSources checks --image and --accel, and sets the request's image policy.
-func chooseSources(req *instance.CreateRequest, from string) error {
+func chooseSources(req *state.CreateRequest, from string) error {
 	policy, known := policies[from]
 	switch {
 	case !known:

@@ -38,7 +38,7 @@ func (s *several) names(run *cli.Context, m *instance.Manager) (names []string, 
 	case s.all && len(names) > 0:
 		return nil, terminal.Usage("give instance names or --all, not both")
 	case s.all && s.among == nil:
-		names, err = m.Names()
+		names, err = m.Layout.Names()
 	case s.all:
 		var list []ccloudvm.Instance
 		list, err = m.List(run.Context)

@@ -92,7 +92,7 @@ func (c *command) deleteSnapshot() *cli.Command {
 // inOne parses [NAME] WORD. NAME is optional if there is only one instance. word is empty if the
 // only argument names an instance.
 func inOne(words []string, m *instance.Manager) (name, word string, err error) {
-	names, err := m.Names()
+	names, err := m.Layout.Names()
 	switch {
 	case err != nil:
 		return "", "", err
@@ -109,7 +109,7 @@ func inOne(words []string, m *instance.Manager) (name, word string, err error) {
 func (c *command) completeSnapshot(run *cli.Context) {
 	c.complete(run, func(m *instance.Manager) (names []string) {
 		if run.NArg() == 0 {
-			names, _ = m.Names() // as in completeInstance
+			names, _ = m.Layout.Names() // as in completeInstance
 		}
 		if name, err := m.Resolve(run.Args().First()); err == nil {
 			list, _ := m.Snapshots(run.Context, name)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -46,7 +47,7 @@ func (c *command) restart() *cli.Command {
 		Description: "Stopped instances are started too. Changes made with `ccloudvm edit` take effect.",
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
 			again := func(report instance.Report) (ccloudvm.Instance, error) {
-				return m.Start(run.Context, name, instance.Overrides{}, report)
+				return m.Start(run.Context, name, state.Overrides{}, report)
 			}
 			if err := c.shutDown(run.Context, m, name, run.IsSet("timeout"), limit); err != nil {
 				return err

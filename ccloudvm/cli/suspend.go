@@ -5,6 +5,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // sleeping is the category of suspend and resume.
@@ -34,7 +35,7 @@ func (c *command) resume() *cli.Command {
 		Description: "A stopped instance is booted.",
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
 			return c.watch(&which, name, func(report instance.Report) (ccloudvm.Instance, error) {
-				return m.Start(run.Context, name, instance.Overrides{}, report)
+				return m.Start(run.Context, name, state.Overrides{}, report)
 			})
 		}),
 	}

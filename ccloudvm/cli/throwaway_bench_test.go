@@ -16,9 +16,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -47,9 +47,9 @@ func (p *binary) bareResume() func() float64 {
 	line, err := os.ReadFile(fmt.Sprint("/proc/", p.pid("model", "qemu.pid"), "/cmdline"))
 	require.NoError(b, err)
 	p.must("quit", "model")
-	layout := instance.Layout{State: filepath.Join(p.home, "ccloudvm")}
+	layout := state.Layout{State: filepath.Join(p.home, "ccloudvm")}
 	from := layout.Layers().Usable()[0]
-	var r instance.Record
+	var r state.Record
 	text, err := os.ReadFile(layout.Dir("model") + "/instance.json")
 	require.NoError(b, err)
 	require.NoError(b, json.Unmarshal(text, &r))

@@ -65,7 +65,7 @@ func (p *binary) withOldVirtiofsd() {
 	dir := p.t.TempDir()
 	script := `#!/bin/sh
 [ "$1" != --help ] || exec echo --shared-dir
-exec '` + absolute("../instance/testdata/path/virtiofsd") + `' "$@"`
+exec '` + absolute("../supervisor/testdata/path/virtiofsd") + `' "$@"`
 	require.NoError(p.t, os.WriteFile(dir+"/virtiofsd", []byte(script), 0o755))
 	p.env = append(p.env, "PATH="+dir+":"+os.Getenv("PATH"))
 }
@@ -83,7 +83,7 @@ func (p *binary) withVirtiofsd() {
 	p.t.Helper()
 	p.unpacked("libc6")
 	p.unpacked("virtiofsd")
-	p.env = append(p.env, "PATH="+absolute("../instance/testdata/path")+":"+os.Getenv("PATH"))
+	p.env = append(p.env, "PATH="+absolute("../supervisor/testdata/path")+":"+os.Getenv("PATH"))
 }
 
 // usesVirtiofs checks a guest with two virtiofs mounts: p.dir, which contains index.html, and the

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -85,7 +86,7 @@ func (c *command) checkWorkload() *cli.Command {
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			var wrong []error
 			for _, name := range run.Args().Slice() {
-				plan, err := create.Preview(run.Context, m, instance.CreateRequest{Workload: name})
+				plan, err := create.Preview(run.Context, m, state.CreateRequest{Workload: name})
 				if err != nil && !errors.Is(err, ccloudvm.ErrHost) { // which is not the file's fault
 					wrong = append(wrong, err)
 					continue
@@ -109,7 +110,7 @@ func (c *command) explainWorkload() *cli.Command {
 		Flags:  []cli.Flag{archFlag(&architecture), cloudInitFlag(&config), c.output.FormatFlag()},
 		Before: func(*cli.Context) error { return c.output.Check() },
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
-			req := instance.CreateRequest{Workload: run.Args().First(), Arch: architecture}
+			req := state.CreateRequest{Workload: run.Args().First(), Arch: architecture}
 			var err error
 			if req.CloudInit, err = c.cloudInit(run, m, config); err != nil {
 				return err

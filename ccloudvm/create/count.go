@@ -7,24 +7,25 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
 
 // Several turns one request into count requests, for NAME-1 and so on. It fails before any work if
 // they cannot all succeed.
-func Several(ctx context.Context, m *instance.Manager, req instance.CreateRequest, count int) ([]instance.CreateRequest, error) {
-	names, err := m.Names()
+func Several(ctx context.Context, m *instance.Manager, req state.CreateRequest, count int) ([]state.CreateRequest, error) {
+	names, err := m.Layout.Names()
 	if err != nil {
 		return nil, err
 	}
-	base, err := instance.ChooseName(req.Name, req.Workload, nil)
+	base, err := state.ChooseName(req.Name, req.Workload, nil)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]instance.CreateRequest, count)
+	list := make([]state.CreateRequest, count)
 	for i := range list {
 		list[i] = req
-		if list[i].Name, err = instance.ChooseName(fmt.Sprintf("%s-%d", base, i+1), req.Workload, names); err != nil {
+		if list[i].Name, err = state.ChooseName(fmt.Sprintf("%s-%d", base, i+1), req.Workload, names); err != nil {
 			return nil, err
 		}
 	}

@@ -16,12 +16,13 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
 // Instance creates an instance and returns when its workload is set up. Unless req.Keep is set, a
 // failure or a cancellation leaves nothing behind.
-func Instance(ctx context.Context, m *instance.Manager, req instance.CreateRequest, report instance.Report) (ccloudvm.Instance, error) {
+func Instance(ctx context.Context, m *instance.Manager, req state.CreateRequest, report instance.Report) (ccloudvm.Instance, error) {
 	c, err := newCreation(ctx, m, req, report)
 	if err != nil {
 		return ccloudvm.Instance{}, err
@@ -35,7 +36,7 @@ func Instance(ctx context.Context, m *instance.Manager, req instance.CreateReque
 }
 
 // newCreation reads a request and rejects what cannot work, before anything is created.
-func newCreation(ctx context.Context, m *instance.Manager, req instance.CreateRequest, report instance.Report) (*creation, error) {
+func newCreation(ctx context.Context, m *instance.Manager, req state.CreateRequest, report instance.Report) (*creation, error) {
 	c := &creation{Manager: m, request: req, began: time.Now(), phases: phases{report: report}}
 	c.workspace = m.Caller.Workspace(ctx)
 	c.workspace.PackageUpgrade, c.workspace.Arch = req.PackageUpgrade, req.Arch
@@ -68,11 +69,11 @@ func (c *creation) done(ctx context.Context, err error) (ccloudvm.Instance, erro
 // creation is the state of one running create command.
 type creation struct {
 	*instance.Manager
-	request   instance.CreateRequest
+	request   state.CreateRequest
 	began     time.Time
 	workload  *workload.Workload
 	workspace workload.Workspace
-	record    *instance.Record
+	record    *state.Record
 	host      guest.Key
 	phases    phases
 	draft     *instance.Draft
@@ -153,7 +154,7 @@ func (c *creation) dryRun() error {
 		return err
 	}
 	ws := c.workspace
-	example.Describe(&ws)
+	instance.Describe(example, &ws)
 	ws.PublicKey, ws.Packages = "ssh-ed25519 AAAA", c.workload.Spec.Packages
 	for _, mount := range c.workload.Spec.VM.Mounts {
 		ws.Mounts = append(ws.Mounts, instance.TemplateMount(mount))
@@ -164,7 +165,7 @@ func (c *creation) dryRun() error {
 
 // reserve takes the instance's name, lock and addresses.
 func (c *creation) reserve(ctx context.Context) (err error) {
-	c.record = &instance.Record{
+	c.record = &state.Record{
 		Name:          c.request.Name,
 		Workload:      c.request.Workload,
 		Request:       c.again(),

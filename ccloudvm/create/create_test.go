@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -23,20 +24,20 @@ func TestCreateRefuses(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	tests := []struct {
 		name  string
-		req   instance.CreateRequest
+		req   state.CreateRequest
 		class error
 		want  string
 	}{
-		{"unknown workload", instance.CreateRequest{Workload: "nothin"}, ccloudvm.ErrNotFound, "did you mean nothing?"},
-		{"broken cloud-config, with its place", instance.CreateRequest{Workload: "broken"}, ccloudvm.ErrInvalid, "embedded:broken:7:4: runcmd: must be a list of commands"},
-		{"memory beyond the host", instance.CreateRequest{Workload: "huge"}, ccloudvm.ErrHost, "use a smaller --mem"},
-		{"impossible size", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{CPUs: 4096}}, ccloudvm.ErrInvalid, "--cpus: vm.cpus: must be from 1 to 255"},
-		{"bad name", instance.CreateRequest{Workload: "nothing", Name: "a_b"}, ccloudvm.ErrInvalid, "is not a valid instance name"},
-		{"mount that is not there", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Mounts: []ccloudvm.Mount{{Tag: "x", Path: missing}}}}, ccloudvm.ErrInvalid, "cannot share " + missing},
-		{"drive that is not there", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: missing, Format: "raw"}}}}, ccloudvm.ErrInvalid, "cannot attach the drive"},
-		{"drive format", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "iso"}}}}, ccloudvm.ErrInvalid, "use raw or qcow2"},
-		{"drive option", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "raw", Options: "snapshot=on"}}}}, ccloudvm.ErrInvalid, "snapshot is not supported"},
-		{"address of somebody else", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{HostIP: "192.0.2.1"}}, ccloudvm.ErrHost, "--hostip"},
+		{"unknown workload", state.CreateRequest{Workload: "nothin"}, ccloudvm.ErrNotFound, "did you mean nothing?"},
+		{"broken cloud-config, with its place", state.CreateRequest{Workload: "broken"}, ccloudvm.ErrInvalid, "embedded:broken:7:4: runcmd: must be a list of commands"},
+		{"memory beyond the host", state.CreateRequest{Workload: "huge"}, ccloudvm.ErrHost, "use a smaller --mem"},
+		{"impossible size", state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{CPUs: 4096}}, ccloudvm.ErrInvalid, "--cpus: vm.cpus: must be from 1 to 255"},
+		{"bad name", state.CreateRequest{Workload: "nothing", Name: "a_b"}, ccloudvm.ErrInvalid, "is not a valid instance name"},
+		{"mount that is not there", state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{Mounts: []ccloudvm.Mount{{Tag: "x", Path: missing}}}}, ccloudvm.ErrInvalid, "cannot share " + missing},
+		{"drive that is not there", state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{Drives: []ccloudvm.Drive{{Path: missing, Format: "raw"}}}}, ccloudvm.ErrInvalid, "cannot attach the drive"},
+		{"drive format", state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "iso"}}}}, ccloudvm.ErrInvalid, "use raw or qcow2"},
+		{"drive option", state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "raw", Options: "snapshot=on"}}}}, ccloudvm.ErrInvalid, "snapshot is not supported"},
+		{"address of somebody else", state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{HostIP: "192.0.2.1"}}, ccloudvm.ErrHost, "--hostip"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -45,7 +46,7 @@ func TestCreateRefuses(t *testing.T) {
 			if !errors.Is(err, tt.class) || !strings.Contains(fmt.Sprint(err), tt.want) {
 				t.Errorf("create = %v; want class %v and %q", err, tt.class, tt.want)
 			}
-			names, _ := m.Names()
+			names, _ := m.Layout.Names()
 			if len(names) > 0 {
 				t.Errorf("instances %v are half-made", names)
 			}
@@ -56,7 +57,7 @@ func TestCreateRefuses(t *testing.T) {
 func TestNoQEMU(t *testing.T) {
 	m := newManager(t.TempDir())
 	t.Setenv("PATH", t.TempDir())
-	_, err := Instance(t.Context(), m, instance.CreateRequest{Workload: "nothing"}, nil)
+	_, err := Instance(t.Context(), m, state.CreateRequest{Workload: "nothing"}, nil)
 	if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "run `ccloudvm setup`") {
 		t.Errorf("create without QEMU = %v", err)
 	}
@@ -69,7 +70,7 @@ func TestFullDisk(t *testing.T) {
 		t.Skip("no file system can be mounted here: " + err.Error())
 	}
 	t.Cleanup(func() { syscall.Unmount(m.Layout.State, syscall.MNT_DETACH) })
-	_, err := Instance(t.Context(), m, instance.CreateRequest{Workload: "nothing"}, nil)
+	_, err := Instance(t.Context(), m, state.CreateRequest{Workload: "nothing"}, nil)
 	if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "free some space") {
 		t.Errorf("create on a full disk = %v", err)
 	}
@@ -81,7 +82,7 @@ func TestGuestThatNeverAnswers(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	created := make(chan error, 1)
 	go func() {
-		_, err := Instance(ctx, m, instance.CreateRequest{Workload: "nothing", Accelerator: "tcg"}, nil)
+		_, err := Instance(ctx, m, state.CreateRequest{Workload: "nothing", Accelerator: "tcg"}, nil)
 		created <- err
 	}()
 	qemuPID, supervisorPID := running(t, m, "nothing")
@@ -98,7 +99,7 @@ func TestKeepTheWreck(t *testing.T) {
 	created := make(chan error, 1)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	go func() {
-		_, err := Instance(ctx, m, instance.CreateRequest{Workload: "nothing", Accelerator: "tcg", Keep: true}, nil)
+		_, err := Instance(ctx, m, state.CreateRequest{Workload: "nothing", Accelerator: "tcg", Keep: true}, nil)
 		created <- err
 	}()
 	qemuPID, supervisorPID := running(t, m, "nothing")
@@ -156,7 +157,7 @@ func createAnd(t *testing.T, m *instance.Manager, act func(qemuPID, supervisorPI
 	t.Helper()
 	created := make(chan error, 1)
 	go func() {
-		_, err := Instance(t.Context(), m, instance.CreateRequest{Workload: "nothing", Accelerator: "tcg"}, nil)
+		_, err := Instance(t.Context(), m, state.CreateRequest{Workload: "nothing", Accelerator: "tcg"}, nil)
 		created <- err
 	}()
 	qemuPID, supervisorPID := running(t, m, "nothing")
@@ -171,7 +172,7 @@ func TestDiskIsAsLargeAsItsImage(t *testing.T) {
 	base := filepath.Join(m.Layout.State, "empty.qcow2") // which vmtest.EmptyDisks returns
 	require.NoError(t, exec.Command("qemu-img", "create", "-f", "qcow2", base, "7500M").Run())
 	var said string
-	request := instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{DiskGiB: 5}}
+	request := state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{DiskGiB: 5}}
 	c, err := newCreation(t.Context(), m, request, func(e instance.Event) { said += e.Text })
 	require.NoError(t, err)
 	require.NoError(t, c.reserve(t.Context()))

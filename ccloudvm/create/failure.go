@@ -12,7 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 )
 
 // A set-up fails where cloud-init reports an error: when a module fails, or the script of runcmd
@@ -33,7 +33,7 @@ func (c *creation) commandFailed(ctx context.Context, client *guest.Client, stat
 		c.guest.show(outputOf(log.String(), n))
 	}
 	if len(c.guest.commands) == 0 { // only the guest knows what a Jinja template came to
-		text, _ := instance.AsRoot(ctx, client, "commands.sh", nil, "all")
+		text, _ := guestos.AsRoot(ctx, client, "commands.sh", nil, "all")
 		c.guest.commands = parseScript(text).commands
 	}
 	how := "failed"

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // killVariable has the test binary create an instance and kill itself at a step: STATE NAME STEP.
@@ -24,7 +25,7 @@ func init() {
 	if len(words) == 0 || os.Getenv(superviseVariable) != "" {
 		return
 	}
-	Instance(context.Background(), newManager(words[0]), instance.CreateRequest{Workload: "nothing", Name: words[1], Accelerator: "tcg"}, func(e instance.Event) {
+	Instance(context.Background(), newManager(words[0]), state.CreateRequest{Workload: "nothing", Name: words[1], Accelerator: "tcg"}, func(e instance.Event) {
 		if e.Kind == instance.PhaseBegins && e.Text == words[2] {
 			syscall.Kill(os.Getpid(), syscall.SIGKILL)
 			select {}
@@ -57,7 +58,7 @@ func TestKilledAtEachStep(t *testing.T) {
 func TestSupervisorThatDoesNotStart(t *testing.T) {
 	m := testManager(t)
 	m.Supervise = func(string, string) *exec.Cmd { return exec.Command("false") }
-	_, err := Instance(t.Context(), m, instance.CreateRequest{Workload: "nothing"}, nil)
+	_, err := Instance(t.Context(), m, state.CreateRequest{Workload: "nothing"}, nil)
 	if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "exited immediately") {
 		t.Errorf("create = %v", err)
 	}
@@ -87,7 +88,7 @@ func TestOneNameForTwo(t *testing.T) {
 	var group sync.WaitGroup
 	for i := range errs {
 		group.Go(func() {
-			c := &creation{Manager: m, request: instance.CreateRequest{Workload: "nothing", Name: "vm"}}
+			c := &creation{Manager: m, request: state.CreateRequest{Workload: "nothing", Name: "vm"}}
 			if errs[i] = c.load(t.Context()); errs[i] == nil {
 				if errs[i] = c.reserve(t.Context()); errs[i] == nil {
 					c.draft.Close()
@@ -118,8 +119,8 @@ func TestPortInUse(t *testing.T) {
 	}
 	defer listener.Close()
 	port := int(netip.MustParseAddrPort(listener.Addr().String()).Port())
-	for _, o := range []instance.Overrides{{QEMUPort: port}, {Ports: []ccloudvm.Port{{Host: port, Guest: 80, HostIP: "127.0.0.1"}}}, {Ports: []ccloudvm.Port{{Host: port, Guest: 80}}, HostIP: "127.0.0.1"}} {
-		if _, err := Instance(t.Context(), m, instance.CreateRequest{Workload: "nothing", Overrides: o}, nil); !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "in use") {
+	for _, o := range []state.Overrides{{QEMUPort: port}, {Ports: []ccloudvm.Port{{Host: port, Guest: 80, HostIP: "127.0.0.1"}}}, {Ports: []ccloudvm.Port{{Host: port, Guest: 80}}, HostIP: "127.0.0.1"}} {
+		if _, err := Instance(t.Context(), m, state.CreateRequest{Workload: "nothing", Overrides: o}, nil); !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "in use") {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}
@@ -131,19 +132,19 @@ func TestSeveral(t *testing.T) {
 	if err := os.MkdirAll(m.Layout.Dir("taken-2"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	requests, err := Several(t.Context(), m, instance.CreateRequest{Workload: "nothing", Accelerator: "tcg"}, 3)
+	requests, err := Several(t.Context(), m, state.CreateRequest{Workload: "nothing", Accelerator: "tcg"}, 3)
 	if err != nil || len(requests) != 3 || requests[0].Name != "nothing-1" || requests[2].Name != "nothing-3" {
 		t.Errorf("%+v, %v", requests, err)
 	}
 	for _, test := range []struct {
-		req   instance.CreateRequest
+		req   state.CreateRequest
 		class error
 		want  string
 	}{
-		{instance.CreateRequest{Workload: "nothing", Name: "taken"}, ccloudvm.ErrExists, "taken-2"},
-		{instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{QEMUPort: 9999}}, ccloudvm.ErrInvalid, "each has its own"},
-		{instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{HostIP: "0.0.0.0", Ports: []ccloudvm.Port{{Host: 8080, Guest: 80}}}}, ccloudvm.ErrInvalid, "each has its own"},
-		{instance.CreateRequest{Workload: "huge"}, ccloudvm.ErrHost, "--count"},
+		{state.CreateRequest{Workload: "nothing", Name: "taken"}, ccloudvm.ErrExists, "taken-2"},
+		{state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{QEMUPort: 9999}}, ccloudvm.ErrInvalid, "each has its own"},
+		{state.CreateRequest{Workload: "nothing", Overrides: state.Overrides{HostIP: "0.0.0.0", Ports: []ccloudvm.Port{{Host: 8080, Guest: 80}}}}, ccloudvm.ErrInvalid, "each has its own"},
+		{state.CreateRequest{Workload: "huge"}, ccloudvm.ErrHost, "--count"},
 	} {
 		test.req.Accelerator = "tcg"
 		if _, err := Several(t.Context(), m, test.req, 2); !errors.Is(err, test.class) || !strings.Contains(err.Error(), test.want) {
@@ -160,7 +161,7 @@ func TestParallelCreates(t *testing.T) {
 	var group sync.WaitGroup
 	for range n {
 		group.Go(func() {
-			c := &creation{Manager: m, request: instance.CreateRequest{Workload: "nothing"}}
+			c := &creation{Manager: m, request: state.CreateRequest{Workload: "nothing"}}
 			if err := c.load(t.Context()); err != nil {
 				t.Error(err)
 				return

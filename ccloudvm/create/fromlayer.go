@@ -18,6 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -139,12 +141,12 @@ func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Laye
 	if err != nil {
 		return nil, false, ccloudvm.HostError("cannot choose an accelerator", err)
 	}
-	shape, err := c.draft.Shape(instance.LimitNesting(accelerator, r.Spec))
+	shape, err := c.draft.Shape(supervisor.LimitNesting(accelerator, r.Spec))
 	if err != nil {
 		return nil, false, err
 	}
 	valid := c.validLayers(ctx, key) // too slow to do under the lock
-	err = c.WithLayers(ctx, func(store layer.Store) error {
+	err = c.Disks().WithLayers(ctx, func(store layer.Store) error {
 		layers := slices.DeleteFunc(store.Usable(), func(l layer.Layer) bool { return !slices.Contains(valid, l.Name) })
 		if from = layer.Choose(layers, key, shape, r.Spec.VM.DiskGiB); from == nil {
 			return nil
@@ -219,7 +221,7 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	return c.draft.FollowHost(ctx, client, c.phases.pass) // another login would take as long as this
 }
 
-func leaseOf(r *instance.Record) string { return fmt.Sprint(r.SearchDomains) }
+func leaseOf(r *state.Record) string { return fmt.Sprint(r.SearchDomains) }
 
 // becomeItself gives a running guest the instance's identity. It returns its connection, or nil if
 // the script may still be running.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 )
 
@@ -45,7 +45,7 @@ func (c *creation) conclude(ctx context.Context, client *guest.Client) error {
 	for _, m := range c.accessed {
 		tags = append(tags, m.Tag)
 	}
-	out, err := instance.AsRoot(ctx, client, "conclude.sh", nil, tags...)
+	out, err := guestos.AsRoot(ctx, client, "conclude.sh", nil, tags...)
 	if err == nil && c.guest.boots <= 1 { // a reboot resets the counters
 		tags = strings.Split(out, "\n")
 		c.accessed = slices.DeleteFunc(c.accessed, func(m ccloudvm.Mount) bool { return !slices.Contains(tags, m.Tag) })

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -45,7 +45,7 @@ func TestInputs(t *testing.T) {
 }
 
 func TestCacheIgnore(t *testing.T) {
-	c := &creation{record: &instance.Record{}}
+	c := &creation{record: &state.Record{}}
 	c.record.Spec.CacheIgnore = []string{"checkout", "/data"}
 	c.record.Spec.VM.Mounts = []ccloudvm.Mount{{Tag: "checkout", Path: "/a"}, {Tag: "path-1", Path: "/a"}, {Tag: "path-2", Path: "/b", GuestPath: "/data"}, {Tag: "path-3", Path: "/c"}}
 	if got := c.trackedMounts(); len(got) != 1 || got[0].Path != "/c" {

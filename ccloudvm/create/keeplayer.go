@@ -55,7 +55,7 @@ func (c *creation) keepLayer(ctx context.Context, key string) error {
 	}
 	l.Ready, l.Used = true, time.Now()
 	return c.withoutLayer(ctx, errors.Join(
-		os.Chmod(c.Layout.Layers().Path(l.Name, layer.DiskFile), 0o400), c.Layout.Layers().Save(l), c.SweepLayers(ctx)))
+		os.Chmod(c.Layout.Layers().Path(l.Name, layer.DiskFile), 0o400), c.Layout.Layers().Save(l), c.Disks().SweepLayers(ctx)))
 }
 
 // provenance returns what the set-up on the instance's disk depends on, and when it ran.
@@ -108,7 +108,7 @@ func (c *creation) beginLayer(ctx context.Context, key string, inputs []layer.In
 	if c.draft.RoomForMemory() && shape != "" {
 		l.Memory = &layer.Memory{Shape: shape, Accelerator: run.Accelerator, HostKey: r.HostKey, Lease: leaseOf(r)}
 	}
-	err = c.WithLayers(ctx, func(layer.Store) error {
+	err = c.Disks().WithLayers(ctx, func(layer.Store) error {
 		same := slices.DeleteFunc(c.Layout.Layers().Usable(), func(other layer.Layer) bool { return !slices.Equal(other.Inputs, inputs) })
 		there := layer.Choose(same, key, shape, r.Spec.VM.DiskGiB)
 		if there != nil && !c.request.Fresh && (l.Memory == nil || there.Fits(shape, r.Spec.VM.DiskGiB)) {

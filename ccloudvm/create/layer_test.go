@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/statefile"
@@ -47,9 +48,9 @@ func TestLayerKey(t *testing.T) {
 	}
 	key := func(workload string, change func(*creation)) string {
 		t.Helper()
-		c := &creation{Manager: m, request: instance.CreateRequest{Workload: workload}, workspace: m.Caller.Workspace(t.Context())}
+		c := &creation{Manager: m, request: state.CreateRequest{Workload: workload}, workspace: m.Caller.Workspace(t.Context())}
 		require.NoError(t, c.read(t.Context()))
-		c.record = &instance.Record{Name: "vm", UUID: uuid.NewString(), Spec: c.workload.Spec, Image: image.Image{Disk: filepath.Join(m.Layout.State, "disk")}}
+		c.record = &state.Record{Name: "vm", UUID: uuid.NewString(), Spec: c.workload.Spec, Image: image.Image{Disk: filepath.Join(m.Layout.State, "disk")}}
 		if change != nil {
 			change(c)
 		}
@@ -176,7 +177,7 @@ func TestDevelopmentVMLayer(t *testing.T) {
 	require.NoError(t, second.draft.Save())
 	second.draft.Close()
 	require.NoError(t, m.Suspend(ctx, "second"))
-	if _, err := m.Start(ctx, "second", instance.Overrides{}, nil); err != nil {
+	if _, err := m.Start(ctx, "second", state.Overrides{}, nil); err != nil {
 		t.Errorf("the second instance cannot be suspended: %v", err)
 	}
 	if got := inside(t, m, "second", "cat /root/boots"); got != "second" {
@@ -190,7 +191,7 @@ func TestDevelopmentVMLayer(t *testing.T) {
 	if err != nil || copied.State != ccloudvm.StateStopped {
 		t.Errorf("a copy: %+v, %v", copied, err)
 	}
-	if _, err := m.Start(ctx, "first", instance.Overrides{}, nil); err != nil {
+	if _, err := m.Start(ctx, "first", state.Overrides{}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if got := inside(t, m, "first", "echo $(cat /root/file /root/boots)"); got != "first first" {
@@ -204,7 +205,7 @@ func unusedLayersGo(ctx context.Context, t *testing.T, m *instance.Manager) {
 	t.Helper()
 	store, err := image.Open(t.TempDir())
 	require.NoError(t, err)
-	names, err := m.Names()
+	names, err := m.Layout.Names()
 	require.NoError(t, err)
 	for _, name := range names {
 		if removed, err := m.Prune(ctx, store, instance.PruneOptions{}); err != nil || len(removed) > 0 {
@@ -226,7 +227,7 @@ func TestNoLayer(t *testing.T) {
 	created := make(chan error, 1)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	go func() {
-		_, err := Instance(ctx, m, instance.CreateRequest{Workload: "nothing", Accelerator: "tcg", Keep: true}, nil)
+		_, err := Instance(ctx, m, state.CreateRequest{Workload: "nothing", Accelerator: "tcg", Keep: true}, nil)
 		created <- err
 	}()
 	running(t, m, "nothing")
@@ -243,7 +244,7 @@ func TestNoLayer(t *testing.T) {
 		require.NoError(t, os.MkdirAll(inTheWay+"/x", 0o700))
 		require.NoError(t, c.keepLayer(t.Context(), "key"))
 		require.NoError(t, os.RemoveAll(inTheWay))
-		if again, err := statefile.ReadJSON[instance.Record](fileOf(m, "nothing", "instance.json")); err != nil || again.Layer != "" {
+		if again, err := statefile.ReadJSON[state.Record](fileOf(m, "nothing", "instance.json")); err != nil || again.Layer != "" {
 			t.Errorf("without %s the record has the layer %q, %v", what, again.Layer, err)
 		}
 		if now, err := os.Stat(fileOf(m, "nothing", "disk.qcow2")); err != nil || !os.SameFile(disk, now) {
@@ -258,13 +259,13 @@ func TestNoLayer(t *testing.T) {
 	if _, err := c.beginLayer(t.Context(), "key", nil, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	require.NoError(t, m.SweepLayers(t.Context()))
+	require.NoError(t, m.Disks().SweepLayers(t.Context()))
 	if all, usable := m.Layout.Layers().List(), m.Layout.Layers().Usable(); len(all) != 1 || len(usable) > 0 {
 		t.Errorf("half-made: %+v; usable: %+v", all, usable)
 	}
 	c.draft.Close()
 	require.NoError(t, m.Delete(t.Context(), "nothing"))
-	require.NoError(t, m.SweepLayers(t.Context()))
+	require.NoError(t, m.Disks().SweepLayers(t.Context()))
 	if left := m.Layout.Layers().List(); len(left) > 0 {
 		t.Errorf("left: %+v", left)
 	}
@@ -292,7 +293,7 @@ func tinyCreation(t *testing.T, m *instance.Manager, name string) *creation {
 	store, err := image.Open("")
 	require.NoError(t, err)
 	vm := ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}
-	r := &instance.Record{Name: name, Workload: "tiny", User: "root", Accelerator: "tcg", Spec: ccloudvm.Spec{VM: vm}}
+	r := &state.Record{Name: name, Workload: "tiny", User: "root", Accelerator: "tcg", Spec: ccloudvm.Spec{VM: vm}}
 	r.Image, err = store.Tiny(t.Context(), nil)
 	require.NoError(t, err)
 	d, err := m.Reserve(t.Context(), r)

@@ -83,7 +83,7 @@ func (c *creation) configFor(id string, untagged bool) (string, error) {
 		return "", err
 	}
 	ws := c.workspace
-	r.Describe(&ws)
+	instance.Describe(r, &ws)
 	ws.UUID, ws.Mounts, ws.Synced = id, nil, nil
 	ws.Packages = wantsPackages(r.Spec, r.Image.Packages)
 	for _, m := range r.Spec.VM.Mounts {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
@@ -20,7 +21,7 @@ func (c *creation) loginShell(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	obstacle, err := instance.AsRoot(ctx, client, "shell.sh", nil, c.record.User, shell)
+	obstacle, err := guestos.AsRoot(ctx, client, "shell.sh", nil, c.record.User, shell)
 	if err != nil {
 		return ccloudvm.GuestError(err, "cannot change the login shell to %s: %v", shell, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
@@ -102,7 +103,7 @@ func (c *creation) fitDisk(ctx context.Context) error {
 		return ImageError(err)
 	}
 	vm := &c.record.Spec.VM
-	if least := instance.GiB(info.VirtualBytes); vm.DiskGiB < least {
+	if least := disks.GiB(info.VirtualBytes); vm.DiskGiB < least {
 		c.phases.say(instance.Message, "warning: the disk gets %d GiB, not %d: it cannot be smaller than its base image", least, vm.DiskGiB)
 		vm.DiskGiB = least
 	}
@@ -193,7 +194,7 @@ func (c *creation) proxies(vm ccloudvm.VM) error {
 // describe completes the workspace from the record, and renders the cloud-config.
 func (c *creation) describe() error {
 	ws, r := &c.workspace, c.record
-	r.Describe(ws)
+	instance.Describe(r, ws)
 	proxy, proxyScript, err := c.draft.SetUpProxy()
 	if err != nil {
 		return err

@@ -16,6 +16,8 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -34,7 +36,7 @@ var self, gone, eventually = vmtest.Self, vmtest.Gone, require.Eventually
 func TestMain(m *testing.M) {
 	if words := strings.Fields(os.Getenv(superviseVariable)); len(words) > 0 {
 		id := strings.Join(words[2:], "")
-		if err := instance.Supervise(context.Background(), instance.Layout{State: words[0]}, qemu.Prober{}, words[1], id, slog.New(slog.NewTextHandler(os.Stderr, nil))); err != nil {
+		if err := supervisor.Run(context.Background(), state.Layout{State: words[0]}, qemu.Prober{}, words[1], id, slog.New(slog.NewTextHandler(os.Stderr, nil))); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -42,7 +44,7 @@ func TestMain(m *testing.M) {
 	}
 	if words := strings.Fields(os.Getenv(createVariable)); len(words) > 0 {
 		manager := newManager(words[0])
-		_, err := Instance(context.Background(), manager, instance.CreateRequest{Workload: "nothing", Name: words[1], Accelerator: "tcg"}, nil)
+		_, err := Instance(context.Background(), manager, state.CreateRequest{Workload: "nothing", Name: words[1], Accelerator: "tcg"}, nil)
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -52,17 +54,17 @@ func TestMain(m *testing.M) {
 // testUID selects a block of loopback addresses that the tests of other packages do not use.
 const testUID = 54323
 
-func newManager(state string) *instance.Manager {
+func newManager(dir string) *instance.Manager {
 	return &instance.Manager{
-		Layout: instance.Layout{State: state, Cache: filepath.Join(state, "cache")},
+		Layout: state.Layout{State: dir, Cache: filepath.Join(dir, "cache")},
 		Workloads: workload.Finder{Embedded: fstest.MapFS{
 			"nothing.yaml": {Data: []byte("vm: {mem_mib: 128}\n")},
 			"broken.yaml":  {Data: []byte("---\nvm: {mem_mib: 128}\n...\n---\nusers: []\nruncmd:\n - echo a: b\n")},
 			"huge.yaml":    {Data: []byte("vm: {mem_mib: 16000000}\n")},
 		}},
-		Caller:    instance.Caller{User: "me", UID: testUID, GID: 1000, Home: state, Getenv: func(string) string { return "" }, WorkDir: state, Program: state},
-		Images:    vmtest.EmptyDisks{Dir: state},
-		Supervise: func(name, id string) *exec.Cmd { return self(superviseVariable, state+" "+name+" "+id) },
+		Caller:    instance.Caller{User: "me", UID: testUID, GID: 1000, Home: dir, Getenv: func(string) string { return "" }, WorkDir: dir, Program: dir},
+		Images:    vmtest.EmptyDisks{Dir: dir},
+		Supervise: func(name, id string) *exec.Cmd { return self(superviseVariable, dir+" "+name+" "+id) },
 		Log:       slog.New(slog.DiscardHandler),
 	}
 }
@@ -74,7 +76,7 @@ func testManager(t *testing.T) *instance.Manager {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
-		names, _ := m.Names()
+		names, _ := m.Layout.Names()
 		for _, name := range names {
 			if err := m.Delete(ctx, name); err != nil {
 				t.Errorf("delete %s: %v", name, err)
@@ -129,8 +131,8 @@ func process(m *instance.Manager, name string) (qemu.Process, bool) {
 	return p, err == nil
 }
 
-func lastRun(m *instance.Manager, name string) (instance.Run, error) {
-	return statefile.ReadJSON[instance.Run](fileOf(m, name, "run.json"))
+func lastRun(m *instance.Manager, name string) (state.Run, error) {
+	return statefile.ReadJSON[state.Run](fileOf(m, name, "run.json"))
 }
 
 // reopen returns a creation that holds an existing instance.
@@ -145,11 +147,11 @@ func reopen(t *testing.T, m *instance.Manager, name string) *creation {
 // files is a machine that consists of a directory and the notes of a supervisor.
 type files struct {
 	dir string
-	run instance.Run
+	run state.Run
 }
 
 func (f files) Logs() (events, console string) {
 	return filepath.Join(f.dir, "events.jsonl"), filepath.Join(f.dir, "console.log")
 }
-func (f files) Run() (instance.Run, error) { return f.run, nil }
-func (f files) Supervised() bool           { return true }
+func (f files) Run() (state.Run, error) { return f.run, nil }
+func (f files) Supervised() bool        { return true }

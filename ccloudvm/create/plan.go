@@ -7,6 +7,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
@@ -36,7 +38,7 @@ type holder interface {
 }
 
 // Preview loads, merges and checks a workload as [Instance] does, but creates nothing.
-func Preview(ctx context.Context, m *instance.Manager, req instance.CreateRequest) (Plan, error) {
+func Preview(ctx context.Context, m *instance.Manager, req state.CreateRequest) (Plan, error) {
 	c := &creation{Manager: m, request: req, workspace: m.Caller.Workspace(ctx)}
 	c.workspace.PackageUpgrade, c.workspace.Arch = req.PackageUpgrade, req.Arch
 	if err := c.read(ctx); err != nil {
@@ -45,7 +47,7 @@ func Preview(ctx context.Context, m *instance.Manager, req instance.CreateReques
 	if err := c.dryRun(); err != nil {
 		return Plan{}, err
 	}
-	name, err := instance.ChooseName(req.Name, req.Workload, nil)
+	name, err := state.ChooseName(req.Name, req.Workload, nil)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -71,6 +73,6 @@ func Preview(ctx context.Context, m *instance.Manager, req instance.CreateReques
 	if plan.Host.FreeDiskMiB, err = m.Layout.FreeMiB(); err != nil {
 		return plan, ccloudvm.HostError("cannot use the state directory", err)
 	}
-	plan.QEMU, err = m.CommandLine(r, instance.LimitNesting(accelerator, r.Spec))
+	plan.QEMU, err = m.CommandLine(r, supervisor.LimitNesting(accelerator, r.Spec))
 	return plan, err
 }

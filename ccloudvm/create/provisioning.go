@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -23,9 +24,9 @@ const pollEvery = 100 * time.Millisecond
 // The guest reports the phases of its first boot as messages that begin with a mark, besides the
 // workload's own tasks. The templates of the cloud-config send them.
 const (
-	phaseMark         = instance.PhaseMark
+	phaseMark         = state.PhaseMark
 	cloudInitPhase    = "cloud-init"
-	provisioningPhase = instance.ProvisioningPhase
+	provisioningPhase = state.ProvisioningPhase
 	checksPhase       = "checks"
 	deferredMark      = "deferred" // the commands must wait until the shares are copied
 	stepMark          = "step "    // the command with this number begins
@@ -36,7 +37,7 @@ const (
 // machine is what provisioning observes of an [instance.Draft].
 type machine interface {
 	Logs() (events, console string)
-	Run() (instance.Run, error)
+	Run() (state.Run, error)
 	Supervised() bool
 }
 
@@ -44,12 +45,12 @@ type machine interface {
 type provisioning struct {
 	machine  machine
 	name     string
-	run      instance.Run
+	run      state.Run
 	report   instance.Report
 	commands []string // the workload's
 
-	events  instance.Tail
-	console instance.Tail
+	events  state.Tail
+	console state.Tail
 	panics  guest.Panics
 	began   time.Time // when the first boot did
 	boots   int
@@ -98,7 +99,7 @@ func (p *provisioning) follow(ctx context.Context) error {
 	p.booted = false
 	started := time.Now()
 	p.began = cmp.Or(p.began, started)
-	boot, whole := instance.Limit(ctx, p.run.BootLimit()), instance.Limit(ctx, p.run.BootLimit()+instance.SetUpLimit)
+	boot, whole := instance.Limit(ctx, p.run.BootLimit()), instance.Limit(ctx, p.run.BootLimit()+state.SetUpLimit)
 	for {
 		if p.read() {
 			return p.verdict(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // TestProvisioning follows guests that are nothing but files.
@@ -25,28 +26,28 @@ func TestProvisioning(t *testing.T) {
 	tests := []struct {
 		name    string
 		reports []guest.Report
-		run     instance.Run
+		run     state.Run
 		timeout time.Duration
 		class   error
 		want    string // part of the error
 		events  []string
 	}{
 		{"all is well", []guest.Report{report("message", "@cloud-init"), report("task", "one"), report("ok", ""), report("message", "hello"), report("finished", "")},
-			instance.Run{}, 0, nil, "", []string{"phase cloud-init", "begin one", "ok one", "say hello"}},
-		{"the commands are over", []guest.Report{report("task", "one"), report("ok", ""), report("message", "@checks")}, instance.Run{}, 0, nil, "", []string{"begin one", "ok one"}},
+			state.Run{}, 0, nil, "", []string{"phase cloud-init", "begin one", "ok one", "say hello"}},
+		{"the commands are over", []guest.Report{report("task", "one"), report("ok", ""), report("message", "@checks")}, state.Run{}, 0, nil, "", []string{"begin one", "ok one"}},
 		{"a task failed", []guest.Report{report("task", "one"), report("fail", ""), report("task", "two"), report("ok", ""), report("finished", "")},
-			instance.Run{}, 0, ccloudvm.ErrGuest, "a task of the workload failed: one", []string{"begin one", "FAIL one", "begin two", "ok two"}},
-		{"panic", nil, instance.Run{Broken: "Kernel panic - not syncing"}, 0, ccloudvm.ErrGuest, "Kernel panic", nil},
-		{"QEMU ended", nil, instance.Run{Ended: time.Unix(1, 0), How: "killed"}, 0, ccloudvm.ErrGuest, "killed", nil},
-		{"it shut down at the end of its set-up", []guest.Report{report("message", "@provisioning"), report("message", "bye")}, instance.Run{Ended: time.Unix(1, 0), How: "the guest shut down"}, 0, errOff, "",
+			state.Run{}, 0, ccloudvm.ErrGuest, "a task of the workload failed: one", []string{"begin one", "FAIL one", "begin two", "ok two"}},
+		{"panic", nil, state.Run{Broken: "Kernel panic - not syncing"}, 0, ccloudvm.ErrGuest, "Kernel panic", nil},
+		{"QEMU ended", nil, state.Run{Ended: time.Unix(1, 0), How: "killed"}, 0, ccloudvm.ErrGuest, "killed", nil},
+		{"it shut down at the end of its set-up", []guest.Report{report("message", "@provisioning"), report("message", "bye")}, state.Run{Ended: time.Unix(1, 0), How: "the guest shut down"}, 0, errOff, "",
 			[]string{"phase provisioning", "say bye"}},
-		{"it shut down before", []guest.Report{report("message", "@cloud-init")}, instance.Run{Ended: time.Unix(1, 0), How: "the guest shut down"}, 0, ccloudvm.ErrGuest, "the guest shut down", []string{"phase cloud-init"}},
-		{"disk full", nil, instance.Run{Warning: "the host's disk is full"}, 0, ccloudvm.ErrHost, "full", nil},
-		{"never answers", nil, instance.Run{}, 0, ccloudvm.ErrTimeout, "did not answer within 3m30s", nil},
-		{"never finishes", []guest.Report{report("task", "Install everything")}, instance.Run{}, 0, ccloudvm.ErrTimeout, `timed out after 4h3m30s in the task "Install everything"`, []string{"begin Install everything"}},
-		{"the user's limit", []guest.Report{report("task", "one")}, instance.Run{}, time.Minute, ccloudvm.ErrTimeout, "raise --timeout", []string{"begin one"}},
-		{"the user's limit is longer than the default", []guest.Report{report("task", "one")}, instance.Run{}, 5 * time.Hour, ccloudvm.ErrTimeout, "raise --timeout", []string{"begin one"}},
-		{"and than that of a boot", nil, instance.Run{}, 4 * time.Minute, ccloudvm.ErrTimeout, "timed out while booting", nil},
+		{"it shut down before", []guest.Report{report("message", "@cloud-init")}, state.Run{Ended: time.Unix(1, 0), How: "the guest shut down"}, 0, ccloudvm.ErrGuest, "the guest shut down", []string{"phase cloud-init"}},
+		{"disk full", nil, state.Run{Warning: "the host's disk is full"}, 0, ccloudvm.ErrHost, "full", nil},
+		{"never answers", nil, state.Run{}, 0, ccloudvm.ErrTimeout, "did not answer within 3m30s", nil},
+		{"never finishes", []guest.Report{report("task", "Install everything")}, state.Run{}, 0, ccloudvm.ErrTimeout, `timed out after 4h3m30s in the task "Install everything"`, []string{"begin Install everything"}},
+		{"the user's limit", []guest.Report{report("task", "one")}, state.Run{}, time.Minute, ccloudvm.ErrTimeout, "raise --timeout", []string{"begin one"}},
+		{"the user's limit is longer than the default", []guest.Report{report("task", "one")}, state.Run{}, 5 * time.Hour, ccloudvm.ErrTimeout, "raise --timeout", []string{"begin one"}},
+		{"and than that of a boot", nil, state.Run{}, 4 * time.Minute, ccloudvm.ErrTimeout, "timed out while booting", nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

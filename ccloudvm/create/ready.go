@@ -8,7 +8,9 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -17,16 +19,16 @@ const toolsPhase = "tools"
 
 // enter verifies that the instance is usable: SSH works, cloud-init succeeded and will not reboot
 // the guest, all commands have run, and the shares are mounted.
-func (c *creation) enter(ctx context.Context, run instance.Run) error {
+func (c *creation) enter(ctx context.Context, run state.Run) error {
 	c.check()
 	return c.awaitSettled(ctx, run)
 }
 
 // awaitSettled repeats the checks after each reboot.
-func (c *creation) awaitSettled(ctx context.Context, run instance.Run) error {
+func (c *creation) awaitSettled(ctx context.Context, run state.Run) error {
 	for boots := 1; ; boots++ {
 		err := c.settle(ctx, run)
-		if !errors.Is(err, instance.ErrCut) || boots == maxBoots {
+		if !errors.Is(err, guestos.ErrCut) || boots == maxBoots {
 			return err
 		}
 		c.phases.begin("restart")
@@ -40,7 +42,7 @@ func (c *creation) check() {
 }
 
 // settle runs the checks once.
-func (c *creation) settle(ctx context.Context, run instance.Run) error {
+func (c *creation) settle(ctx context.Context, run state.Run) error {
 	running, stop := c.whileRunning(ctx, run.ID)
 	defer stop()
 	client, result, err := c.cloudInitEnded(running, run)
@@ -50,17 +52,17 @@ func (c *creation) settle(ctx context.Context, run instance.Run) error {
 	if err == nil {
 		err = c.finish(running, client, result)
 	}
-	if errors.Is(err, instance.ErrCut) && wait.Sleep(running, 10*pollEvery) != nil { // time to notice a shutdown
+	if errors.Is(err, guestos.ErrCut) && wait.Sleep(running, 10*pollEvery) != nil { // time to notice a shutdown
 		return context.Cause(running)
 	}
 	return err
 }
 
 // cloudInitEnded logs in, waits until cloud-init has finished this boot, and returns its result.
-func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest.Client, []byte, error) {
+func (c *creation) cloudInitEnded(ctx context.Context, run state.Run) (*guest.Client, []byte, error) {
 	limit := run.StopLimit() + run.LoginLimit() // from the end of one boot to that of the next
 	if c.resumed {
-		limit += instance.SetUpLimit // it may still be running the commands
+		limit += state.SetUpLimit // it may still be running the commands
 	}
 	limit = instance.Limit(ctx, limit)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError(
@@ -84,7 +86,7 @@ func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest
 		return client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &result})
 	})
 	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("%w: %w", instance.ErrCut, err)
+		err = fmt.Errorf("%w: %w", guestos.ErrCut, err)
 	}
 	return client, []byte(result.String()), err
 }
@@ -104,7 +106,7 @@ func (c *creation) finish(ctx context.Context, client *guest.Client, result []by
 	if tools := c.record.Spec.Tools; tools != nil {
 		c.phases.begin(toolsPhase)
 		c.phases.say(instance.PhaseNote, "installing %s", strings.Join(append([]string{"mise"}, tools.List()...), ", "))
-		if err := instance.InstallTools(ctx, client, tools); err != nil {
+		if err := guestos.InstallTools(ctx, client, tools); err != nil {
 			c.guest.shown = true // the error has the output, and the console has none of it
 			return err
 		}

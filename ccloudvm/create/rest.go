@@ -10,7 +10,9 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
@@ -25,10 +27,10 @@ func (c *creation) modules(ctx context.Context, client *guest.Client, result []b
 	if c.resumed {
 		c.guest.failed = ""
 		err := c.guest.during(func() error {
-			_, err := instance.AsRoot(ctx, client, "modules.sh", nil, workload.ChannelPath)
+			_, err := guestos.AsRoot(ctx, client, "modules.sh", nil, workload.ChannelPath)
 			return err
 		})
-		if err == nil || errors.Is(err, instance.ErrCut) {
+		if err == nil || errors.Is(err, guestos.ErrCut) {
 			return err
 		}
 		c.guest.await(ctx, failureLag, func() bool { return c.guest.failed != "" })
@@ -44,7 +46,7 @@ func (c *creation) modules(ctx context.Context, client *guest.Client, result []b
 	scriptFailed := slices.ContainsFunc(failed, userScripts.MatchString)
 	failed = slices.DeleteFunc(failed, userScripts.MatchString)
 	if len(failed) == 0 && (c.guest.cut() || c.guest.boots > 1) { // the result covers only the last boot
-		names, err := instance.AsRoot(ctx, client, "modules.sh", nil)
+		names, err := guestos.AsRoot(ctx, client, "modules.sh", nil)
 		if err != nil {
 			return err
 		}
@@ -79,7 +81,7 @@ func failures(result []byte) ([]string, error) {
 
 // withSetUpLimit returns the context for one stage of a set-up.
 func withSetUpLimit(ctx context.Context) (context.Context, context.CancelFunc) {
-	limit := instance.Limit(ctx, instance.SetUpLimit)
+	limit := instance.Limit(ctx, state.SetUpLimit)
 	return context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("the set-up timed out after %v; allow more with --timeout", limit))
 }
 
@@ -107,7 +109,7 @@ func (c *creation) rest(ctx context.Context, client *guest.Client) error {
 	defer cancel()
 	status := 0
 	err = c.guest.during(func() error {
-		out, err := instance.AsRoot(limited, client, "rest.sh", strings.NewReader(commands), c.cache.address(), strconv.Itoa(first))
+		out, err := guestos.AsRoot(limited, client, "rest.sh", strings.NewReader(commands), c.cache.address(), strconv.Itoa(first))
 		if err == nil {
 			status, err = strconv.Atoi(strings.TrimSpace(out))
 		}
@@ -153,7 +155,7 @@ func (c *creation) remaining(ctx context.Context, client *guest.Client) (text st
 	if c.guest.hasFailed() || c.guest.deferred { // whatever cloud-init logged about the script
 		all = "all"
 	}
-	if text, err = instance.AsRoot(ctx, client, "commands.sh", nil, all); err != nil {
+	if text, err = guestos.AsRoot(ctx, client, "commands.sh", nil, all); err != nil {
 		return "", 0, err
 	}
 	s := parseScript(text)

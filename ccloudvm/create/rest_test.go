@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/statefile"
@@ -31,7 +32,7 @@ type fakeSetUp struct {
 	m     *instance.Manager
 	g     *vmtest.FakeGuest
 	draft *instance.Draft
-	run   instance.Run
+	run   state.Run
 	file  string   // the workload
 	told  []string // what the user has seen of the latest attempt
 }
@@ -46,10 +47,10 @@ func newFakeSetUp(t *testing.T) *fakeSetUp {
 	g.Write("bin/sync", "#!/bin/sh\n")
 	g.Write("var/log/cloud-init.log", "")
 	at := netip.MustParseAddrPort(g.Listener.Addr().String())
-	r := &instance.Record{Name: "vm", User: "me", HostKey: g.Host.PublicLine, Address: at.Addr()}
+	r := &state.Record{Name: "vm", User: "me", HostKey: g.Host.PublicLine, Address: at.Addr()}
 	r.Spec.VM.Ports = []ccloudvm.Port{{Host: int(at.Port()), Guest: ccloudvm.SSHPort}}
 	require.NoError(t, statefile.WriteJSON(fileOf(m, "vm", "instance.json"), r, false))
-	run := instance.Run{ID: "1", Accelerator: qemu.Accelerator{Kind: qemu.KVM}}
+	run := state.Run{ID: "1", Accelerator: qemu.Accelerator{Kind: qemu.KVM}}
 	return &fakeSetUp{t: t, m: m, g: g, draft: reopen(t, m, "vm").draft, run: run, file: filepath.Join(t.TempDir(), "vm.yaml")}
 }
 
@@ -63,7 +64,7 @@ func (f *fakeSetUp) write(commands ...string) {
 func (f *fakeSetUp) attempt() *creation {
 	t := f.t
 	f.told = nil
-	c, err := newCreation(t.Context(), f.m, instance.CreateRequest{Workload: f.file, Accelerator: "tcg"}, func(e instance.Event) {
+	c, err := newCreation(t.Context(), f.m, state.CreateRequest{Workload: f.file, Accelerator: "tcg"}, func(e instance.Event) {
 		f.told = append(f.told, map[instance.EventKind]string{
 			instance.TaskBegins: "begin ", instance.TaskSucceeded: "ok ", instance.TaskFailed: "FAIL ", instance.LogTail: "log ", instance.PhaseNote: "note ",
 		}[e.Kind]+e.Text)

@@ -10,10 +10,11 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // again returns the request in a form that can be resumed from any directory.
-func (c *creation) again() *instance.CreateRequest {
+func (c *creation) again() *state.CreateRequest {
 	request := c.request
 	if file := c.workload.Origin(); !strings.Contains(file, "://") && !strings.HasPrefix(file, "embedded:") {
 		if full, err := filepath.Abs(file); err == nil {
@@ -29,7 +30,7 @@ func (c *creation) again() *instance.CreateRequest {
 //
 // For a project's VM, req replaces the stored request. Otherwise only its egress allow-list is
 // used.
-func Resume(ctx context.Context, m *instance.Manager, name string, req instance.CreateRequest, report instance.Report) (ccloudvm.Instance, error) {
+func Resume(ctx context.Context, m *instance.Manager, name string, req state.CreateRequest, report instance.Report) (ccloudvm.Instance, error) {
 	draft, err := m.Reopen(ctx, name)
 	if err != nil {
 		return ccloudvm.Instance{}, err
@@ -99,7 +100,7 @@ func (c *creation) startOver(ctx context.Context) error {
 }
 
 // removeLog removes a log of an earlier attempt, whose errors would be taken for new ones.
-func removeLog(log *instance.Tail) error {
+func removeLog(log *state.Tail) error {
 	log.Offset = 0
 	if err := os.Remove(log.Path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return ccloudvm.HostError("cannot remove the log of an earlier attempt", err)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -40,19 +40,19 @@ func TestResumeBeforeTheCommands(t *testing.T) {
 	}
 	write("vm: {mem_mib: 128}\n")
 	fail(128, func(ctx context.Context) error {
-		_, err := Instance(ctx, m, instance.CreateRequest{Workload: file, Accelerator: "tcg", Keep: true}, nil)
+		_, err := Instance(ctx, m, state.CreateRequest{Workload: file, Accelerator: "tcg", Keep: true}, nil)
 		return err
 	})
 	write("vm: {mem_mib: 192}\n")
 	fail(192, func(ctx context.Context) error {
-		_, err := Resume(ctx, m, "vm", instance.CreateRequest{}, nil)
+		_, err := Resume(ctx, m, "vm", state.CreateRequest{}, nil)
 		return err
 	})
 	c := reopen(t, m, "vm")
 	c.record.Complete = true
 	require.NoError(t, c.draft.Save())
 	c.draft.Close()
-	if _, err := Resume(t.Context(), m, "vm", instance.CreateRequest{}, nil); !errors.Is(err, ccloudvm.ErrState) || !strings.Contains(err.Error(), "nothing to resume") {
+	if _, err := Resume(t.Context(), m, "vm", state.CreateRequest{}, nil); !errors.Is(err, ccloudvm.ErrState) || !strings.Contains(err.Error(), "nothing to resume") {
 		t.Errorf("resume of an instance that is complete: %v", err)
 	}
 }

@@ -7,35 +7,22 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/crypto/ssh"
-
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // access returns what SSH needs to reach an instance's guest.
-func (m *Manager) access(r *Record) (guest.Access, error) { return m.Layout.access(r) }
-
-func (l Layout) access(r *Record) (guest.Access, error) {
-	user, err := guest.EnsureKey(l.KeyFile(), "ccloudvm")
-	if err != nil {
-		return guest.Access{}, hostError("cannot read the SSH key of your instances", err)
-	}
-	host, _, _, _, err := ssh.ParseAuthorizedKey([]byte(r.HostKey))
-	if err != nil {
-		return guest.Access{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s has no SSH identity yet: its creation was interrupted; delete it", r.Name), Cause: err}
-	}
-	return guest.Access{Name: r.Name, Address: r.sshAddress(), User: r.User, Key: user.Signer, HostKey: host}, nil
-}
+func (m *Manager) access(r *state.Record) (guest.Access, error) { return m.Layout.Access(r) }
 
 // writeAccess writes an instance's ssh.config and known_hosts.
-func (m *Manager) writeAccess(r *Record) error {
+func (m *Manager) writeAccess(r *state.Record) error {
 	access, err := m.access(r)
 	if err != nil {
 		return err
 	}
 	if _, err := access.WriteFiles(m.Layout.Dir(r.Name), m.Layout.KeyFile()); err != nil {
-		return hostError("cannot write the SSH configuration", err)
+		return ccloudvm.HostError("cannot write the SSH configuration", err)
 	}
 	return nil
 }
@@ -46,28 +33,28 @@ func (m *Manager) Enter(ctx context.Context, name string) (*guest.Client, error)
 	if err != nil {
 		return nil, err
 	}
-	limit := run.Stretch(sshLimit)
+	limit := run.Stretch(state.SSHLimit)
 	if !run.Woken && run.Accepted.IsZero() { // it may still be waiting for its network
-		limit += max(0, onlineTimer-time.Since(run.Started)).Round(time.Second)
+		limit += max(0, state.OnlineTimer-time.Since(run.Started)).Round(time.Second)
 	}
 	return m.dialReporting(ctx, r, limit, m.Waiting)
 }
 
-func (m *Manager) loadRunning(name string) (*Record, Run, error) {
-	r, err := m.load(name)
+func (m *Manager) loadRunning(name string) (*state.Record, state.Run, error) {
+	r, err := m.Layout.Load(name)
 	if err != nil {
-		return nil, Run{}, err
+		return nil, state.Run{}, err
 	}
-	if _, running := m.process(name); !running {
+	if _, running := m.Layout.Process(name); !running {
 		text := fmt.Sprintf("%s is not running: start it with `%s`", name, m.StartCommand(name))
-		if r.Throwaway.owned() {
+		if r.Throwaway.Owned() {
 			text = name + " is not running"
 		} else if gone := r.Orphaned(); gone != "" {
 			text = name + " is not running, and " + gone
 		}
-		return nil, Run{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: text}
+		return nil, state.Run{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: text}
 	}
-	run, _ := m.Layout.run(name)
+	run, _ := m.Layout.Run(name)
 	return r, run, nil
 }
 
@@ -80,21 +67,21 @@ const refusalLimit = 10 * time.Second
 
 // dial logs in to a guest that may still be booting. It gives up after limit, or as soon as it is
 // clear that the guest will not accept the login.
-func (m *Manager) dial(ctx context.Context, r *Record, limit time.Duration) (*guest.Client, error) {
+func (m *Manager) dial(ctx context.Context, r *state.Record, limit time.Duration) (*guest.Client, error) {
 	return m.dialReporting(ctx, r, limit, nil)
 }
 
 // dialReporting is like dial, but reports the progress of a long wait.
-func (m *Manager) dialReporting(ctx context.Context, r *Record, limit time.Duration, report Report) (*guest.Client, error) {
+func (m *Manager) dialReporting(ctx context.Context, r *state.Record, limit time.Duration, report Report) (*guest.Client, error) {
 	report = report.serialized()
 	access, err := m.access(r)
 	if err != nil {
 		return nil, err
 	}
-	run, _ := m.Layout.run(r.Name)
-	access.RefusalLimit, access.Booted = refusalLimit, run.booted()
+	run, _ := m.Layout.Run(r.Name)
+	access.RefusalLimit, access.Booted = refusalLimit, run.Booted()
 	limited, cancel := context.WithTimeout(ctx, limit)
-	watch, hopeless := m.Layout.watchBoot(r, report), make(chan error)
+	watch, hopeless := watchBoot(m.Layout, r, report), make(chan error)
 	go func() {
 		err := watch.run(limited)
 		cancel()
@@ -104,7 +91,7 @@ func (m *Manager) dialReporting(ctx context.Context, r *Record, limit time.Durat
 	expired := limited.Err() != nil
 	cancel()
 	cause := <-hopeless
-	remedy := r.Hint(ConsoleHint(r.Name))
+	remedy := r.Hint(state.ConsoleHint(r.Name))
 	if remedy == "" {
 		remedy = "; with --keep, the VM stays, and `ccloudvm console` opens a root shell in it"
 	}
@@ -116,17 +103,17 @@ func (m *Manager) dialReporting(ctx context.Context, r *Record, limit time.Durat
 	case cause != nil:
 		return nil, cause
 	case watch.diskFull && !errors.Is(err, guest.ErrIdentity):
-		return nil, diagnosed{guestError(err, "%s", fullBeforeLogin(r))}
+		return nil, diagnosed{ccloudvm.GuestError(err, "%s", fullBeforeLogin(r))}
 	case errors.Is(err, guest.ErrRefused):
-		return nil, diagnosed{guestError(err, "%s refuses your SSH key for the user %s: check AllowUsers, AllowGroups and DenyUsers "+
+		return nil, diagnosed{ccloudvm.GuestError(err, "%s refuses your SSH key for the user %s: check AllowUsers, AllowGroups and DenyUsers "+
 			"in its sshd configuration, the user's login shell, and ~%[2]s/.ssh/authorized_keys with the permissions of its directories (the key is in %s.pub)%s",
-			r.Name, r.User, filepath.Join(m.Layout.State, keyFile), remedy)}
+			r.Name, r.User, filepath.Join(m.Layout.State, state.KeyFile), remedy)}
 	case expired && watch.panics.Last != "":
-		return nil, diagnosed{guestError(err, "%s does not boot: %s%s", r.Name, watch.panics.Last, r.logsHint())}
+		return nil, diagnosed{ccloudvm.GuestError(err, "%s does not boot: %s%s", r.Name, watch.panics.Last, r.LogsHint())}
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case expired:
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrTimeout, Cause: err, Text: fmt.Sprintf("%s accepted no login within %v: %v%s", r.Name, limit, err, remedy)}
 	}
-	return nil, guestError(err, "cannot log in to %s: %v%s", r.Name, err, remedy)
+	return nil, ccloudvm.GuestError(err, "cannot log in to %s: %v%s", r.Name, err, remedy)
 }

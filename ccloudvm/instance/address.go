@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -11,7 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // addressBlock returns the loopback /24 of a user's instances: 127.HI.LO.0, from the two low bytes
@@ -48,10 +47,10 @@ func chooseAddress(uid int, taken []netip.Addr, ports []ccloudvm.Port) (netip.Ad
 // choosePorts moves each NextFree forward past the host ports that are in use, or that belong to
 // another instance, even a stopped one. A forward on the instance's own address stays, because
 // chooseAddress finds an address where it is free.
-func (m *Manager) choosePorts(r *Record, names []string) {
+func (m *Manager) choosePorts(r *state.Record, names []string) {
 	var reserved []ccloudvm.Port
 	for _, name := range names {
-		if other, err := m.load(name); err == nil && name != r.Name {
+		if other, err := m.Layout.Load(name); err == nil && name != r.Name {
 			reserved = append(reserved, other.Spec.VM.Ports...)
 		}
 	}
@@ -63,7 +62,7 @@ func (m *Manager) choosePorts(r *Record, names []string) {
 		}
 		others := slices.Concat(reserved, ports[:i], ports[i+1:])
 		taken := func() bool {
-			return slices.ContainsFunc(others, func(other ccloudvm.Port) bool { return sameHostPort(*p, other) }) ||
+			return slices.ContainsFunc(others, func(other ccloudvm.Port) bool { return state.SameHostPort(*p, other) }) ||
 				errors.Is(bindable(netip.Addr{}, ports[i:i+1]), syscall.EADDRINUSE)
 		}
 		for p.Host < math.MaxUint16 && taken() {
@@ -73,41 +72,9 @@ func (m *Manager) choosePorts(r *Record, names []string) {
 	r.Spec.VM.Ports = ports
 }
 
-// allAddresses is the wildcard address of the host.
-const allAddresses = "0.0.0.0"
-
-// everywhere applies a wildcard vm.HostIP to the ports. The default SSH port stays on the
-// instance's own address, because every instance has it.
-func everywhere(vm *ccloudvm.VM) {
-	if vm.HostIP != allAddresses {
-		return
-	}
-	for i, p := range vm.Ports {
-		if p.HostIP == "" && (p != ccloudvm.Port{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}) {
-			vm.Ports[i].HostIP = allAddresses
-		}
-	}
-}
-
-// where returns the host's end of a forward of the instance with the given address.
-func where(own netip.Addr, p ccloudvm.Port) netip.AddrPort {
-	if p.HostIP != "" {
-		own, _ = netip.ParseAddr(p.HostIP) // checked by workload.Check
-	}
-	return netip.AddrPortFrom(own, uint16(p.Host))
-}
-
-// forwards converts the ports of the instance with the given address to QEMU's rules.
-func forwards(own netip.Addr, ports []ccloudvm.Port) (list []qemu.Forward) {
-	for _, p := range ports {
-		list = append(list, qemu.Forward{Protocol: cmp.Or(p.Protocol, ccloudvm.TCP), Host: where(own, p), Guest: uint16(p.Guest)})
-	}
-	return list
-}
-
 // bindable returns the error that QEMU would get when it binds the ports.
 func bindable(addr netip.Addr, ports []ccloudvm.Port) error {
-	for _, f := range forwards(addr, ports) {
+	for _, f := range state.Forwards(addr, ports) {
 		if err := forward.Bindable(f); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -15,8 +16,8 @@ func TestNextFreePortsAreNeverShared(t *testing.T) {
 	first := busy.Addr().(*net.TCPAddr).Port
 	spec := ccloudvm.Spec{VM: ccloudvm.VM{Ports: []ccloudvm.Port{{Host: first, Guest: 80, HostIP: "127.0.0.1", NextFree: true}}}}
 	m, taken := newManager(t.TempDir()), map[int]bool{first: true}
-	one := &Record{Name: "one", Spec: spec}
-	for _, r := range []*Record{one, cloneRecord(one, "clone"), {Name: "resumed", Spec: spec}} {
+	one := &state.Record{Name: "one", Spec: spec}
+	for _, r := range []*state.Record{one, cloneRecord(one, "clone"), {Name: "resumed", Spec: spec}} {
 		d, err := m.Reserve(t.Context(), r)
 		require.NoError(t, err)
 		if r.Name == "resumed" {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -44,7 +45,7 @@ func authoritiesOf(t *testing.T, variable string, files map[string]string) Autho
 }
 
 func trusting(certificates ...string) proxySettings {
-	return new(Manager).proxySettings(&Record{}, proxyNote{Authorities: certificates})
+	return new(Manager).proxySettings(&state.Record{}, proxyNote{Authorities: certificates})
 }
 
 func TestAuthoritiesOfTheHost(t *testing.T) {

@@ -6,14 +6,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -40,14 +43,14 @@ func newLegacy(t *testing.T, cache string) legacy {
 	l.Images = l.store
 	l.image = image.Image{Name: "debian-12", Digest: "recipe:1a2a", Format: "qcow2", Append: "quiet", Origin: image.Built}.In(filepath.Join(l.store.Dir, "built/1a2a"))
 	l.build("first")
-	r, err := l.load("web")
+	r, err := l.Layout.Load("web")
 	require.NoError(t, err)
 	r.Image, r.Layer, r.Spec.VM.Drives = l.image, "set-up", nil
-	require.NoError(t, l.save(r))
+	require.NoError(t, l.Layout.Save(r))
 	// The guest has written the superblock, which copies it into the layer.
 	shell(t, `mkdir -p "${2%/*}"; qemu-img create -q -f qcow2 -F qcow2 -b "$1" "$2"; qemu-io -c 'write 0 512' "$2"
 		qemu-img create -q -f qcow2 -F qcow2 -b "$2" "$3"; qemu-img convert "$3" "$4"`,
-		l.image.Disk, l.Layout.Layers().Path(r.Layer, layer.DiskFile), l.Layout.file("web", diskFile), filepath.Join(l.Layout.State, "content"))
+		l.image.Disk, l.Layout.Layers().Path(r.Layer, layer.DiskFile), l.Layout.File("web", state.DiskFile), filepath.Join(l.Layout.State, "content"))
 	return l
 }
 
@@ -63,9 +66,9 @@ func (l legacy) build(seed string) {
 func (l legacy) clearCache() { require.NoError(l.t, os.RemoveAll(l.store.Dir)) }
 
 func (l legacy) base() image.Image {
-	r, err := l.load("web")
+	r, err := l.Layout.Load("web")
 	require.NoError(l.t, err)
-	return l.Layout.image(r)
+	return l.Layout.Image(r)
 }
 
 // intact checks that a clone, which reads the whole chain, has the original content.
@@ -73,7 +76,7 @@ func (l legacy) intact() {
 	l.t.Helper()
 	made, err := l.Clone(l.t.Context(), "web", "")
 	require.NoError(l.t, err)
-	shell(l.t, `qemu-img compare "$1" "$2"`, l.Layout.file(made.Name, diskFile), filepath.Join(l.Layout.State, "content"))
+	shell(l.t, `qemu-img compare "$1" "$2"`, l.Layout.File(made.Name, state.DiskFile), filepath.Join(l.Layout.State, "content"))
 }
 
 func (l legacy) refuses(text string) {
@@ -95,18 +98,20 @@ func TestMigratedInstanceOutlivesTheCache(t *testing.T) {
 	// A hard link shares the row of the cached image, and a copy has its own.
 	for cache, rows := range map[string]int{t.TempDir(): 1, other: 2} {
 		l := newLegacy(t, cache)
-		l.Migrate(t.Context())
-		if list, err := l.imageUsage(l.store, []string{"web"}); err != nil || len(list) != rows || len(list[0].UsedBy) != 1 {
+		l.Disks().MigrateAll(t.Context())
+		list, err := l.Disks().Usage(l.store)
+		list = slices.DeleteFunc(list, func(u disks.Usage) bool { return u.What != "image" })
+		if err != nil || len(list) != rows || len(list[0].UsedBy) != 1 {
 			t.Errorf("usage with the cache in %s: %+v, %v", cache, list, err)
 		}
 		l.clearCache()
 		l.build("second")
-		if removed, err := l.Prune(t.Context(), l.store, PruneOptions{}); err != nil || len(removed) != 1 || removed[0].base != "" {
+		if removed, err := l.Prune(t.Context(), l.store, PruneOptions{}); err != nil || len(removed) != 1 || removed[0].Path != filepath.Dir(l.image.Disk) {
 			t.Errorf("prune must remove only the rebuilt image: %+v, %v", removed, err)
 		}
 		l.intact()
 		require.NoError(t, errors.Join(l.Delete(t.Context(), "web"), l.Delete(t.Context(), "web-2")))
-		if left := l.Layout.bases().List(); len(left) > 0 {
+		if left := l.Layout.Bases().List(); len(left) > 0 {
 			t.Errorf("nothing can use %+v", left)
 		}
 	}
@@ -126,13 +131,13 @@ func TestMigrationRefusesAnotherImage(t *testing.T) {
 func TestMigrationRescuesTheImageFromQEMU(t *testing.T) {
 	t.Parallel()
 	l := newLegacy(t, t.TempDir())
-	vm := qemu.Machine{Name: "web", VCPUs: 1, MemoryMiB: 64, Incoming: true, Disks: []qemu.Disk{{Path: l.Layout.file("web", diskFile)}}}
-	vm.Monitors = []string{l.socket("web", commandSocket)}
+	vm := qemu.Machine{Name: "web", VCPUs: 1, MemoryMiB: 64, Incoming: true, Disks: []qemu.Disk{{Path: l.Layout.File("web", state.DiskFile)}}}
+	vm.Monitors = []string{l.Layout.Socket("web", state.CommandSocket)}
 	p, err := qemu.Start(t.Context(), qemu.Launch{Machine: vm, Dir: l.Layout.Dir("web")})
 	require.NoError(t, err)
-	t.Cleanup(func() { p.Kill(); l.removeSockets("web") })
+	t.Cleanup(func() { p.Kill(); l.Layout.RemoveSockets("web") })
 	l.clearCache()
-	l.Migrate(t.Context())
+	l.Disks().MigrateAll(t.Context())
 	_, err = l.Quit(t.Context(), "web")
 	require.NoError(t, err)
 	l.refuses("run `ccloudvm image build debian-12`")
@@ -143,7 +148,7 @@ func TestMigrationRescuesTheImageFromQEMU(t *testing.T) {
 func TestBaseIsVerified(t *testing.T) {
 	t.Parallel()
 	l := newLegacy(t, t.TempDir())
-	l.Migrate(t.Context())
+	l.Disks().MigrateAll(t.Context())
 	require.NoError(t, os.Remove(l.base().Disk))
 	l.intact() // repaired from the cache
 	l.build("second")
@@ -156,15 +161,15 @@ func TestBaseIsVerified(t *testing.T) {
 func TestSweepWaitsForARename(t *testing.T) {
 	t.Parallel()
 	l := newLegacy(t, t.TempDir())
-	l.Migrate(t.Context())
+	l.Disks().MigrateAll(t.Context())
 	l.clearCache()
-	require.NoError(t, l.allocate(t.Context(), func([]string) error {
+	require.NoError(t, l.Layout.Allocate(t.Context(), func([]string) error {
 		// A sweep that lists the old name and then loads it sees no instance.
 		hidden := filepath.Join(l.Layout.State, "renamed")
 		require.NoError(t, os.Rename(l.Layout.Dir("web"), hidden))
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_ = l.sweepBases(ctx)
+		_ = l.Disks().SweepBases(ctx)
 		return os.Rename(hidden, l.Layout.Dir("web"))
 	}))
 	l.intact()
@@ -173,19 +178,19 @@ func TestSweepWaitsForARename(t *testing.T) {
 func TestCloneIgnoresAnUnfinishedLayer(t *testing.T) {
 	t.Parallel()
 	l := newLegacy(t, t.TempDir())
-	r, err := l.load("web")
+	r, err := l.Layout.Load("web")
 	require.NoError(t, err)
 	r.Layer = "unfinished" // as after a kill just before Seal
-	require.NoError(t, l.save(r))
+	require.NoError(t, l.Layout.Save(r))
 	l.intact()
 }
 
 func TestInterruptedSeedMigrationIsRepeated(t *testing.T) {
 	t.Parallel()
 	m := stoppedInstance(t)
-	r, err := m.load("web")
+	r, err := m.Layout.Load("web")
 	require.NoError(t, err)
-	shell(t, `rm -f "$1"; mkdir -p "$1/obstacle"`, m.Layout.file("web", seedFile))
+	shell(t, `rm -f "$1"; mkdir -p "$1/obstacle"`, m.Layout.File("web", state.SeedFile))
 	for range 2 {
 		if preserveHosts(m.Layout, r) == nil {
 			t.Error("a seed that could not be written counts as migrated")

@@ -7,16 +7,18 @@ import (
 	"os"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // bootWatch follows a guest that somebody waits for. It reports progress, and names the cause if
 // the guest never answers.
 type bootWatch struct {
-	layout  Layout
-	record  *Record
-	console Tail
+	layout  state.Layout
+	record  *state.Record
+	console state.Tail
 	panics  guest.Panics
 
 	report   Report
@@ -28,8 +30,8 @@ type bootWatch struct {
 }
 
 // watchBoot returns a watch that ignores what the console shows of earlier boots.
-func (l Layout) watchBoot(r *Record, report Report) *bootWatch {
-	w := &bootWatch{layout: l, record: r, report: report, began: time.Now(), console: Tail{Path: l.ConsoleLog(r.Name)}}
+func watchBoot(l state.Layout, r *state.Record, report Report) *bootWatch {
+	w := &bootWatch{layout: l, record: r, report: report, began: time.Now(), console: state.Tail{Path: l.ConsoleLog(r.Name)}}
 	if info, err := os.Stat(w.console.Path); err == nil {
 		w.console.Offset = info.Size()
 	}
@@ -39,21 +41,21 @@ func (l Layout) watchBoot(r *Record, report Report) *bootWatch {
 // run returns why the guest will never answer, or nil when ctx ends.
 func (w *bootWatch) run(ctx context.Context) error {
 	name := w.record.Name
-	for wait.Sleep(ctx, 2*pollEvery) == nil {
-		run, _ := w.layout.run(name)
+	for wait.Sleep(ctx, 2*state.PollEvery) == nil {
+		run, _ := w.layout.Run(name)
 		hopeless := false
 		for _, line := range w.console.Lines() {
 			if w.record.Complete && guest.InEmergency(line) {
-				return guestError(nil, "%s has booted into emergency mode, usually because of an entry in /etc/fstab%s", name, w.record.Hint(ConsoleHint(name)))
+				return ccloudvm.GuestError(nil, "%s has booted into emergency mode, usually because of an entry in /etc/fstab%s", name, w.record.Hint(state.ConsoleHint(name)))
 			}
 			w.read(line)
 			hopeless = w.panics.Add(line) || hopeless
 		}
 		switch ended := !run.Ended.IsZero(); {
 		case hopeless || ended && w.panics.Last != "":
-			return guestError(nil, "%s does not boot: %s%s", name, w.panics.Last, w.record.logsHint())
+			return ccloudvm.GuestError(nil, "%s does not boot: %s%s", name, w.panics.Last, w.record.LogsHint())
 		case ended && (w.record.Complete || !run.ShutDown()): // a set-up may end with a shutdown
-			return guestError(nil, "%s stopped before it accepted a login: %s%s", name, run.How, w.record.logsHint())
+			return ccloudvm.GuestError(nil, "%s stopped before it accepted a login: %s%s", name, run.How, w.record.LogsHint())
 		}
 		w.progress(run, time.Now())
 	}
@@ -82,7 +84,7 @@ func (w *bootWatch) read(line []byte) {
 }
 
 // progress says what the guest is doing. It suggests a fault only once SSH is overdue.
-func (w *bootWatch) progress(run Run, now time.Time) {
+func (w *bootWatch) progress(run state.Run, now time.Time) {
 	waited, name := now.Sub(w.began), w.record.Name
 	if waited < loginPatience || w.advised || w.diskFull {
 		return
@@ -91,10 +93,10 @@ func (w *bootWatch) progress(run Run, now time.Time) {
 	if run.Woken {
 		booted = run.Started
 	} else if booted.IsZero() {
-		booted = run.Started.Add(run.Stretch(bootLimit) / 2)
+		booted = run.Started.Add(run.Stretch(state.BootLimit) / 2)
 	}
-	if w.advised = min(waited, now.Sub(booted)) > run.Stretch(sshLimit)/2; w.advised {
-		w.report.say(Message, "%s still does not answer SSH: unless it is very busy, check its firewall, network and sshd; %s", name, ConsoleHint(name))
+	if w.advised = min(waited, now.Sub(booted)) > run.Stretch(state.SSHLimit)/2; w.advised {
+		w.report.say(Message, "%s still does not answer SSH: unless it is very busy, check its firewall, network and sshd; %s", name, state.ConsoleHint(name))
 		return
 	}
 	note := "waiting for SSH in " + name

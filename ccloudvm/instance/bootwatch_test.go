@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -22,11 +23,11 @@ func TestDialNamesTheCause(t *testing.T) {
 		name    string
 		refuses bool
 		console string // written again and again
-		run     Run
+		run     state.Run
 		want    string
 	}{
 		{name: "panic loop", console: panicLine, want: "vm does not boot: Kernel panic - not syncing: Attempted to kill init!"},
-		{name: "QEMU has ended", run: Run{Ended: time.Unix(1, 0), How: panicked}, want: panicked},
+		{name: "QEMU has ended", run: state.Run{Ended: time.Unix(1, 0), How: state.Panicked}, want: state.Panicked},
 		{name: "bad fstab", console: "You are in emergency mode. After logging in\r\n", want: "/etc/fstab; `ccloudvm console vm`"},
 		{name: "AllowUsers", refuses: true, want: "check AllowUsers"},
 	} {
@@ -36,18 +37,18 @@ func TestDialNamesTheCause(t *testing.T) {
 			require.NoError(t, os.MkdirAll(m.Layout.Dir("vm"), 0o700))
 			g := vmtest.NewFakeGuest(t, m.Layout.Dir("vm"))
 			at := netip.MustParseAddrPort(g.Listener.Addr().String())
-			r := &Record{Name: "vm", User: vmtest.RefusedUser, HostKey: g.Host.PublicLine, Address: at.Addr(), Complete: true}
+			r := &state.Record{Name: "vm", User: vmtest.RefusedUser, HostKey: g.Host.PublicLine, Address: at.Addr(), Complete: true}
 			r.Spec.VM.Ports = []ccloudvm.Port{{Host: int(at.Port()), Guest: ccloudvm.SSHPort}}
 			if !tt.refuses {
 				r.Spec.VM.Ports[0].Host = silentPort(t)
 			}
-			require.NoError(t, writeJSON(m.Layout.file("vm", runFile), tt.run))
+			require.NoError(t, state.WriteJSON(m.Layout.File("vm", state.RunFile), tt.run))
 			console, err := os.Create(m.Layout.ConsoleLog("vm"))
 			require.NoError(t, err)
 			defer console.Close()
 			console.WriteString(strings.Repeat(panicLine, 3)) // of an earlier boot
 			go func() {
-				for wait.Sleep(t.Context(), pollEvery) == nil {
+				for wait.Sleep(t.Context(), state.PollEvery) == nil {
 					console.WriteString(tt.console)
 				}
 			}()
@@ -60,8 +61,8 @@ func TestDialNamesTheCause(t *testing.T) {
 
 func TestSlowBootShowsProgress(t *testing.T) {
 	var said string
-	w := Layout{State: t.TempDir()}.watchBoot(&Record{Name: "vm"}, func(e Event) { said += e.Text })
-	run := Run{Started: w.began, Accelerator: qemu.Accelerator{Kind: qemu.TCG}}
+	w := watchBoot(state.Layout{State: t.TempDir()}, &state.Record{Name: "vm"}, func(e Event) { said += e.Text })
+	run := state.Run{Started: w.began, Accelerator: qemu.Accelerator{Kind: qemu.TCG}}
 	at := func(elapsed time.Duration, want string) {
 		t.Helper()
 		said = ""
@@ -77,7 +78,7 @@ func TestSlowBootShowsProgress(t *testing.T) {
 	at(3*time.Minute, "starting its services")
 	run.Accepted = w.began.Add(3 * time.Minute)
 	at(4*time.Minute, "waiting for SSH in vm")
-	at(5*time.Minute, ConsoleHint("vm"))
+	at(5*time.Minute, state.ConsoleHint("vm"))
 	at(6*time.Minute, "")
 }
 

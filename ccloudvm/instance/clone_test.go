@@ -10,7 +10,9 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -22,16 +24,16 @@ func stoppedInstance(t *testing.T) *Manager {
 	require.NoError(t, os.CopyFS(m.Layout.State, os.DirFS("testdata/first")))
 	base, err := m.Images.Ensure(t.Context(), image.Request{}, nil)
 	require.NoError(t, err)
-	r, err := m.load("web")
+	r, err := m.Layout.Load("web")
 	require.NoError(t, err)
 	r.Image, r.Shares, r.Spec.VM.Mounts, r.Spec.BIOS = base, nil, nil, ""
 	r.Spec.VM.Ports = append(r.Spec.VM.Ports, ccloudvm.Port{Host: 18081, Guest: 81, HostIP: "127.0.0.1"})
-	require.NoError(t, m.save(r))
-	os.Remove(m.Layout.file("web", diskFile))
-	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", base.Disk, m.Layout.file("web", diskFile), "64M").CombinedOutput(); err != nil {
+	require.NoError(t, m.Layout.Save(r))
+	os.Remove(m.Layout.File("web", state.DiskFile))
+	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", base.Disk, m.Layout.File("web", state.DiskFile), "64M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	require.NoError(t, writeFile(m.Layout.file("web", userDataFile), []byte("#cloud-config\n{\n  \"hostname\": \"web\",\n  \"users\": []\n}\n")))
+	require.NoError(t, state.WriteFile(m.Layout.File("web", state.UserDataFile), []byte("#cloud-config\n{\n  \"hostname\": \"web\",\n  \"users\": []\n}\n")))
 	return m
 }
 
@@ -53,7 +55,7 @@ func TestClone(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"web", "web-2", "other"} {
-		r, err := m.load(name)
+		r, err := m.Layout.Load(name)
 		require.NoError(t, err)
 		for what, value := range map[string]string{
 			"UUID": r.UUID, "address": r.Address.String(), "host key": r.HostKey, "machine-id": r.MachineID,
@@ -63,7 +65,7 @@ func TestClone(t *testing.T) {
 			}
 			seen[what+value] = name
 		}
-		if config, err := os.ReadFile(m.Layout.file(name, userDataFile)); err != nil || !strings.Contains(strings.ReplaceAll(string(config), "\"hostname\"", "hostname"), "hostname: \""+name+"\"") {
+		if config, err := os.ReadFile(m.Layout.File(name, state.UserDataFile)); err != nil || !strings.Contains(strings.ReplaceAll(string(config), "\"hostname\"", "hostname"), "hostname: \""+name+"\"") {
 			t.Errorf("the seed of %s: %v\n%s", name, err, config)
 		}
 		for _, p := range r.Spec.VM.Ports {
@@ -88,8 +90,8 @@ func TestRename(t *testing.T) {
 	if i, err := m.Get(t.Context(), "shop"); err != nil || i.Name != "shop" || i.State != ccloudvm.StateStopped {
 		t.Errorf("%+v, %v", i, err)
 	}
-	for _, file := range []string{userDataFile, "ssh.config"} {
-		if text, err := os.ReadFile(m.Layout.file("shop", file)); err != nil || !strings.Contains(string(text), "shop") || strings.Contains(string(text), "web") {
+	for _, file := range []string{state.UserDataFile, "ssh.config"} {
+		if text, err := os.ReadFile(m.Layout.File("shop", file)); err != nil || !strings.Contains(string(text), "shop") || strings.Contains(string(text), "web") {
 			t.Errorf("%s: %v\n%s", file, err, text)
 		}
 	}
@@ -102,47 +104,47 @@ func TestRename(t *testing.T) {
 func TestEdit(t *testing.T) {
 	m := stoppedInstance(t)
 	disk := func() string {
-		out, err := qemuImg(t.Context(), "info", "--output=json", m.Layout.file("web", diskFile))
+		out, err := exec.Command("qemu-img", "info", "--output=json", m.Layout.File("web", state.DiskFile)).Output()
 		require.NoError(t, err)
 		return string(out)
 	}
-	before, err := m.load("web")
+	before, err := m.Layout.Load("web")
 	require.NoError(t, err)
 	size := before.Spec.VM.DiskGiB + 1
-	later, err := m.Edit(t.Context(), "web", Overrides{CPUs: 3, DiskGiB: size}, Removal{Ports: []ccloudvm.Port{{Host: 18081}}})
+	later, err := m.Edit(t.Context(), "web", state.Overrides{CPUs: 3, DiskGiB: size}, Removal{Ports: []ccloudvm.Port{{Host: 18081}}})
 	if err != nil || len(later) > 0 {
 		t.Fatalf("%v, %v", later, err)
 	}
-	after, err := m.load("web")
+	after, err := m.Layout.Load("web")
 	if err != nil || after.Spec.VM.CPUs != 3 || after.Spec.VM.DiskGiB != size || len(after.Spec.VM.Ports) != len(before.Spec.VM.Ports)-1 || !strings.Contains(disk(), fmt.Sprintf(`"virtual-size": %d`, size<<30)) {
 		t.Errorf("%+v, %v\n%s", after.Spec.VM, err, disk())
 	}
 	for _, p := range []ccloudvm.Port{{Host: 18082, Guest: 81}, {Host: 18083, Guest: 81}, {Host: 18083, Guest: 81}} {
-		_, err := m.Edit(t.Context(), "web", Overrides{Ports: []ccloudvm.Port{p}, KeepPorts: true}, Removal{})
+		_, err := m.Edit(t.Context(), "web", state.Overrides{Ports: []ccloudvm.Port{p}, KeepPorts: true}, Removal{})
 		require.NoError(t, err)
 	}
-	if added, err := m.load("web"); err != nil || len(added.Spec.VM.Ports) != len(after.Spec.VM.Ports)+2 {
+	if added, err := m.Layout.Load("web"); err != nil || len(added.Spec.VM.Ports) != len(after.Spec.VM.Ports)+2 {
 		t.Errorf("two ports were added to one of the guest: %+v, %v", added, err)
 	}
-	if _, err := m.Edit(t.Context(), "web", Overrides{MemMiB: 2}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || errors.Is(err, ccloudvm.ErrHost) {
+	if _, err := m.Edit(t.Context(), "web", state.Overrides{MemMiB: 2}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || errors.Is(err, ccloudvm.ErrHost) {
 		t.Errorf("too little memory: %v, want a wrong argument", err)
 	}
 	for text, edit := range map[string]func() ([]string, error){
-		"can only grow": func() ([]string, error) { return m.Edit(t.Context(), "web", Overrides{DiskGiB: 1}, Removal{}) },
+		"can only grow": func() ([]string, error) { return m.Edit(t.Context(), "web", state.Overrides{DiskGiB: 1}, Removal{}) },
 		"has no static forward": func() ([]string, error) {
-			return m.Edit(t.Context(), "web", Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: 1}}})
+			return m.Edit(t.Context(), "web", state.Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: 1}}})
 		},
 		"cannot be removed": func() ([]string, error) {
-			return m.Edit(t.Context(), "web", Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort}}})
+			return m.Edit(t.Context(), "web", state.Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort}}})
 		},
 		"is not shared with": func() ([]string, error) {
-			return m.Edit(t.Context(), "web", Overrides{}, Removal{Mounts: []string{"/nowhere"}})
+			return m.Edit(t.Context(), "web", state.Overrides{}, Removal{Mounts: []string{"/nowhere"}})
 		},
 		"cannot share": func() ([]string, error) {
-			return m.Edit(t.Context(), "web", Overrides{Mounts: []ccloudvm.Mount{{Tag: "x", Path: "/nowhere"}}}, Removal{})
+			return m.Edit(t.Context(), "web", state.Overrides{Mounts: []ccloudvm.Mount{{Tag: "x", Path: "/nowhere"}}}, Removal{})
 		},
 		"cannot attach": func() ([]string, error) {
-			return m.Edit(t.Context(), "web", Overrides{Drives: []ccloudvm.Drive{{Path: "/nowhere", Format: "raw"}}}, Removal{})
+			return m.Edit(t.Context(), "web", state.Overrides{Drives: []ccloudvm.Drive{{Path: "/nowhere", Format: "raw"}}}, Removal{})
 		},
 		"no snapshot \"new\"": func() ([]string, error) { return nil, m.RestoreSnapshot(t.Context(), "web", "new") },
 	} {
@@ -155,14 +157,11 @@ func TestEdit(t *testing.T) {
 // TestDiskNeverShrinks: sizes in a record cannot make a disk smaller than it is, or than its base.
 func TestDiskNeverShrinks(t *testing.T) {
 	m := stoppedInstance(t)
-	disk, top := m.Layout.file("web", diskFile), filepath.Join(t.TempDir(), "top")
-	_, err := qemuImg(t.Context(), "resize", disk, "200G")
-	require.NoError(t, err)
-	require.NoError(t, overlay(t.Context(), disk, top, 5))
-	if info, err := readDisk(t.Context(), top); err != nil || info.Bytes != 200<<30 {
-		t.Errorf("an overlay has %d bytes, %v", info.Bytes, err)
-	}
-	if _, err := m.Edit(t.Context(), "web", Overrides{DiskGiB: 199}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || !strings.Contains(err.Error(), "200 GiB") {
+	disk, top := m.Layout.File("web", state.DiskFile), filepath.Join(t.TempDir(), "top")
+	shell(t, `qemu-img resize "$1" 200G`, disk)
+	require.NoError(t, disks.Overlay(t.Context(), disk, top, 5))
+	shell(t, `qemu-img info "$1" | grep "virtual size: 200 GiB"`, top)
+	if _, err := m.Edit(t.Context(), "web", state.Overrides{DiskGiB: 199}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || !strings.Contains(err.Error(), "200 GiB") {
 		t.Errorf("edit = %v", err)
 	}
 }
@@ -171,11 +170,11 @@ func TestDiskNeverShrinks(t *testing.T) {
 func TestCopyBootsLikeItsOriginal(t *testing.T) {
 	m := stoppedInstance(t)
 	original := "#cloud-config\n{\n  \"hostname\": \"web\",\n  \"bootcmd\": [\"echo boot\"], \"runcmd\": [\"echo once\"], \"growpart\": {\"mode\": \"off\"}\n}\n"
-	require.NoError(t, writeFile(m.Layout.file("web", userDataFile), []byte(original)))
+	require.NoError(t, state.WriteFile(m.Layout.File("web", state.UserDataFile), []byte(original)))
 	for _, names := range [][2]string{{"web", "a"}, {"a", "b"}} {
 		_, err := m.Clone(t.Context(), names[0], names[1])
 		require.NoError(t, err)
-		text, err := os.ReadFile(m.Layout.file(names[1], userDataFile))
+		text, err := os.ReadFile(m.Layout.File(names[1], state.UserDataFile))
 		require.NoError(t, err)
 		for part, want := range map[string]int{`"echo boot"`: 1, `"cloud-init-per",`: 1, `"mode": "off"`: 1, "echo once": 0} {
 			if got := strings.Count(string(text), part); got != want {

@@ -9,12 +9,13 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // runCommands runs the workload's per_instance commands if they are due, as they are once in every
 // new instance and every copy, and then its per_boot commands if the guest has booted. Their
 // standard output is shown to the user.
-func (m *Manager) runCommands(ctx context.Context, r *Record, booted bool, report Report) error {
+func (m *Manager) runCommands(ctx context.Context, r *state.Record, booted bool, report Report) error {
 	var perBoot []ccloudvm.Command
 	if booted {
 		perBoot = r.Spec.PerBoot
@@ -22,15 +23,15 @@ func (m *Manager) runCommands(ctx context.Context, r *Record, booted bool, repor
 	if !r.Due && len(perBoot) == 0 {
 		return nil
 	}
-	run, err := m.Layout.run(r.Name)
+	run, err := m.Layout.Run(r.Name)
 	if err != nil {
 		return err
 	}
-	limit := Limit(ctx, SetUpLimit)
+	limit := Limit(ctx, state.SetUpLimit)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit,
-		timeoutError("the per_instance and per_boot commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
+		ccloudvm.TimeoutError("the per_instance and per_boot commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
 	defer cancel()
-	client, err := m.dial(ctx, r, stretch(run.Accelerator, sshLimit))
+	client, err := m.dial(ctx, r, state.Stretch(run.Accelerator, state.SSHLimit))
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func (m *Manager) runCommands(ctx context.Context, r *Record, booted bool, repor
 			return err
 		}
 		r.Due = false
-		if err := m.save(r); err != nil {
+		if err := m.Layout.Save(r); err != nil {
 			return err
 		}
 	}
@@ -57,7 +58,7 @@ func (m *Manager) runCommands(ctx context.Context, r *Record, booted bool, repor
 
 // commandVariables tell a command how the host reaches the instance. Of several forwards to one
 // guest port, the last counts.
-func commandVariables(r *Record) []string {
+func commandVariables(r *state.Record) []string {
 	variables := []string{"CCLOUDVM_NAME=" + r.Name, "CCLOUDVM_ADDRESS=" + r.Address.String()}
 	if r.Project != nil {
 		variables = append(variables, "CCLOUDVM_PROJECT="+r.Project.GuestDir)
@@ -70,7 +71,7 @@ func commandVariables(r *Record) []string {
 	return variables
 }
 
-func runCommand(ctx context.Context, client *guest.Client, r *Record, command ccloudvm.Command, report Report) error {
+func runCommand(ctx context.Context, client *guest.Client, r *state.Record, command ccloudvm.Command, report Report) error {
 	task := cmp.Or(command.Task, strings.SplitN(command.Run, "\n", 2)[0])
 	var said guest.Output
 	var complained guest.Tail
@@ -82,7 +83,7 @@ func runCommand(ctx context.Context, client *guest.Client, r *Record, command cc
 	})
 	if err != nil {
 		lines := strings.Split(complained.String(), "\n")
-		return guestError(err, "%s: %v: %s", task, err, strings.Join(lines[max(0, len(lines)-5):], "\n"))
+		return ccloudvm.GuestError(err, "%s: %v: %s", task, err, strings.Join(lines[max(0, len(lines)-5):], "\n"))
 	}
 	for line := range strings.Lines(said.String()) {
 		report.say(Message, "%s", strings.TrimRight(line, "\n"))

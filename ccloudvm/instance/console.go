@@ -5,22 +5,18 @@ import (
 	"crypto/rand"
 	"errors"
 	"net"
-	"strings"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// ConsoleHint is the remedy for a guest that has locked its user out.
-func ConsoleHint(name string) string {
-	return "`ccloudvm console " + name + "` opens a root shell without SSH"
-}
-
 // Console connects to a new root shell in a running guest (ADR 92), and calls use with it.
 func (m *Manager) Console(ctx context.Context, name string, use func(net.Conn) error) error {
-	return m.console(ctx, name, commandSocket, m.Waiting, use)
+	return m.console(ctx, name, state.CommandSocket, m.Waiting, use)
 }
 
 // console is Console through the given monitor socket.
@@ -35,7 +31,7 @@ func (m *Manager) console(ctx context.Context, name, socket string, report Repor
 	})
 	stop := report.after(2*loginPatience, "waiting for the console of "+name+", which may still be booting: see `ccloudvm logs "+name+"`")
 	// There is no console while systemd waits for a device in /etc/fstab.
-	shell, err := m.awaitShell(ctx, name, socket, unitTimer+run.Stretch(sshLimit))
+	shell, err := m.awaitShell(ctx, name, socket, state.UnitTimer+run.Stretch(state.SSHLimit))
 	stop()
 	if err != nil {
 		return err
@@ -46,7 +42,7 @@ func (m *Manager) console(ctx context.Context, name, socket string, report Repor
 
 // awaitShell plugs in ports until one gets a shell. A guest ignores those added early in a boot.
 func (m *Manager) awaitShell(ctx context.Context, name, socket string, limit time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutError(
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError(
 		"%s opened no console within %v: try again after `ccloudvm restart %[1]s`; the guest needs systemd 252 or later", name, limit))
 	defer cancel()
 	for try := 0; ctx.Err() == nil; try++ {
@@ -59,7 +55,7 @@ func (m *Manager) awaitShell(ctx context.Context, name, socket string, limit tim
 			return err
 		})
 		if err != nil && ctx.Err() == nil {
-			return nil, hostError("cannot open the console of "+name, err)
+			return nil, ccloudvm.HostError("cannot open the console of "+name, err)
 		} else if err != nil {
 			break
 		}
@@ -76,9 +72,9 @@ func (m *Manager) awaitShell(ctx context.Context, name, socket string, limit tim
 
 // withMonitor occupies a monitor only while work runs, because other commands need it.
 func (m *Manager) withMonitor(ctx context.Context, name, socket string, work func(context.Context, *qemu.Monitor) error) error {
-	ctx, cancel := context.WithTimeout(ctx, destroyLimit)
+	ctx, cancel := context.WithTimeout(ctx, state.DestroyLimit)
 	defer cancel()
-	monitor, err := qemu.Dial(ctx, m.socket(name, socket))
+	monitor, err := qemu.Dial(ctx, m.Layout.Socket(name, socket))
 	if err != nil {
 		return err
 	}
@@ -86,36 +82,14 @@ func (m *Manager) withMonitor(ctx context.Context, name, socket string, work fun
 	return work(ctx, monitor)
 }
 
-// offerConsole is the service that prepares a guest which got no credential at boot: its systemd
-// is too old, or an earlier release started it.
-func (s *supervisor) offerConsole(ctx context.Context, client *guest.Client) error {
-	files, err := guest.ShellFiles()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, scriptLimit)
-	defer cancel()
-	const install = `[ -e "$0" ] || [ ! -d /run/systemd/system ] || { sudo -n systemd-tmpfiles --create - && echo installed; }`
-	var out guest.Output
-	err = client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", install, guest.ShellRules}, Stdin: strings.NewReader(files), Stdout: &out})
-	if err == nil && out.String() != "" {
-		err = s.protectKey(ctx, client)
-	}
-	if _, failed := errors.AsType[*guest.ExitError](err); failed {
-		s.log.Info("cannot prepare the guest for a lockout", "err", err)
-		return nil
-	}
-	return err
-}
-
 // checkRoot warns if the guest's user cannot run commands as root, which mounts and networks need.
-func checkRoot(ctx context.Context, client *guest.Client, r *Record, limit time.Duration, report Report) {
+func checkRoot(ctx context.Context, client *guest.Client, r *state.Record, limit time.Duration, report Report) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "true"}})
 	if errors.Is(err, guest.ErrShell) {
-		report.say(Message, "warning: %v; %s", err, ConsoleHint(r.Name))
+		report.say(Message, "warning: %v; %s", err, state.ConsoleHint(r.Name))
 	} else if _, failed := errors.AsType[*guest.ExitError](err); failed {
-		report.say(Message, "warning: %s cannot use sudo without a password: check /etc/sudoers and /etc/sudoers.d; %s", r.User, ConsoleHint(r.Name))
+		report.say(Message, "warning: %s cannot use sudo without a password: check /etc/sudoers and /etc/sudoers.d; %s", r.User, state.ConsoleHint(r.Name))
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // GitCommand is the hidden command through which the host's git reaches a guest's copy. It takes
@@ -19,7 +21,7 @@ import (
 const GitCommand = "git-remote"
 
 // remoteURL is a path that does not exist. It has the UUID, which survives a rename.
-func (r *Record) remoteURL() string { return "/ccloudvm/" + r.UUID }
+func remoteURL(r *state.Record) string { return "/ccloudvm/" + r.UUID }
 
 // WithoutWrites prepares a workload for the copy of a checkout. The guest gets git, no mount of
 // that checkout, and its other mounts read-only.
@@ -37,13 +39,13 @@ func WithoutWrites(spec *ccloudvm.Spec, top string) {
 }
 
 // RecordOfRemote returns the instance that a git remote's URL stands for.
-func (m *Manager) RecordOfRemote(url string) (*Record, error) {
-	names, err := m.Names()
+func (m *Manager) RecordOfRemote(url string) (*state.Record, error) {
+	names, err := m.Layout.Names()
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range names {
-		if r, err := m.load(name); err == nil && r.Copy != nil && r.UUID == path.Base(url) {
+		if r, err := m.Layout.Load(name); err == nil && r.Copy != nil && r.UUID == path.Base(url) {
 			return r, nil
 		}
 	}
@@ -52,11 +54,11 @@ func (m *Manager) RecordOfRemote(url string) (*Record, error) {
 
 // RegisterRemote adds or repairs the host's git remote for an instance's copy, and saves the
 // record.
-func (m *Manager) RegisterRemote(ctx context.Context, r *Record) error {
-	if err := r.Copy.Register(ctx, r.Name, r.remoteURL(), guest.Quote(m.Caller.Program, GitCommand)); err != nil {
-		return hostError("cannot add a git remote for "+r.Name, err)
+func (m *Manager) RegisterRemote(ctx context.Context, r *state.Record) error {
+	if err := r.Copy.Register(ctx, r.Name, remoteURL(r), guest.Quote(m.Caller.Program, GitCommand)); err != nil {
+		return ccloudvm.HostError("cannot add a git remote for "+r.Name, err)
 	}
-	return m.save(r)
+	return m.Layout.Save(r)
 }
 
 // sendCopy gives a new guest its clone. It comes after the layer is saved, because other checkouts
@@ -72,10 +74,10 @@ func (d *Draft) sendCopy(ctx context.Context, report Report) error {
 			return err
 		}
 		defer client.Close()
-		ctx, cancel := context.WithTimeout(ctx, Limit(ctx, SetUpLimit))
+		ctx, cancel := context.WithTimeout(ctx, Limit(ctx, state.SetUpLimit))
 		defer cancel()
 		if err := report.task("Copying the checkout", func() error { return r.Copy.Send(ctx, client) }); err != nil {
-			return guestError(err, "cannot copy %s to the guest: %v", r.Copy.Dir, err)
+			return ccloudvm.GuestError(err, "cannot copy %s to the guest: %v", r.Copy.Dir, err)
 		}
 	}
 	return d.m.RegisterRemote(ctx, r)
@@ -84,7 +86,7 @@ func (d *Draft) sendCopy(ctx context.Context, report Report) error {
 // CheckFetched returns an error if an instance's copy has work that the host lacks. It starts a
 // stopped instance to find out.
 func (m *Manager) CheckFetched(ctx context.Context, name string) error {
-	r, err := m.load(name)
+	r, err := m.Layout.Load(name)
 	if err != nil || r.Copy == nil || !r.Complete {
 		return nil // a broken instance can be deleted
 	}
@@ -103,7 +105,7 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 	}
 	switch {
 	case err != nil:
-		return refuse("cannot tell whether %s has work that you have not fetched (%v): %s", name, err, r.copyRemedy())
+		return refuse("cannot tell whether %s has work that you have not fetched (%v): %s", name, err, copyRemedy(r))
 	case len(work) == 0:
 		return nil
 	case work.OnBranches():
@@ -115,7 +117,7 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 // Fetch fetches all work in an instance's copy, and returns the host's refs that have it. It starts
 // a stopped instance.
 func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err error) {
-	r, err := m.load(name)
+	r, err := m.Layout.Load(name)
 	if err != nil || r.Copy == nil || !r.Complete {
 		return nil, nil // a broken instance can be deleted
 	}
@@ -126,13 +128,13 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 		refs, err = m.rescue(ctx, r)
 	}
 	if err != nil {
-		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("cannot fetch the work in %s (%v): %s, or discard the work with `ccloudvm delete --force %[1]s`", name, err, r.copyRemedy())}
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("cannot fetch the work in %s (%v): %s, or discard the work with `ccloudvm delete --force %[1]s`", name, err, copyRemedy(r))}
 	}
 	return refs, nil
 }
 
 // copyRemedy says what to do if the work in an instance's copy cannot be checked or fetched.
-func (r *Record) copyRemedy() string {
+func copyRemedy(r *state.Record) string {
 	switch _, err := os.Stat(r.Copy.Dir); {
 	case !os.IsNotExist(err):
 		return "fix that"
@@ -143,15 +145,15 @@ func (r *Record) copyRemedy() string {
 }
 
 func (m *Manager) startCopy(ctx context.Context, name string) (err error) {
-	if _, running := m.process(name); !running {
+	if _, running := m.Layout.Process(name); !running {
 		m.Waiting.say(Message, "starting %s, to look for work that you have not fetched", name)
-		_, err = m.Start(ctx, name, Overrides{}, nil)
+		_, err = m.Start(ctx, name, state.Overrides{}, nil)
 	}
 	return err
 }
 
 // rescue fetches all work in an instance's copy, and returns the host's refs that have it.
-func (m *Manager) rescue(ctx context.Context, r *Record) (refs []string, err error) {
+func (m *Manager) rescue(ctx context.Context, r *state.Record) (refs []string, err error) {
 	err = m.withCopy(ctx, r, func(ctx context.Context, client *guest.Client) (err error) {
 		refs, err = r.Copy.Rescue(ctx, client)
 		return err
@@ -159,8 +161,8 @@ func (m *Manager) rescue(ctx context.Context, r *Record) (refs []string, err err
 	return refs, err
 }
 
-func (m *Manager) withCopy(ctx context.Context, r *Record, work func(context.Context, *guest.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, scriptLimit)
+func (m *Manager) withCopy(ctx context.Context, r *state.Record, work func(context.Context, *guest.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, guestos.ScriptLimit)
 	defer cancel()
 	client, err := m.Enter(ctx, r.Name)
 	if err != nil {

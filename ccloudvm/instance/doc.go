@@ -3,8 +3,8 @@
 //
 // There is no daemon. Each running instance has a supervisor, a process that outlives the command
 // which started it. It starts QEMU, owns the first QMP monitor, drains the guest's progress channel
-// and records how the guest ended. An instance's directory holds everything about it (layout.go has
-// the names), so any process can describe it, whatever died:
+// and records how the guest ended. An instance's directory holds everything about it (package
+// state), so any process can describe it, whatever died:
 //
 //   - the supervisor holds a lock (flock) for as long as it lives; QEMU is known by pid and start
 //     time;

@@ -5,27 +5,12 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"path/filepath"
-	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/forward"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
-
-const (
-	dockerSocket  = "docker" // in the instance's socket directory, which only its owner can enter
-	dockerInGuest = "/var/run/docker.sock"
-	dockerLimit   = time.Minute // after a boot, for the supervisor to log in and the engine to start
-)
-
-// forwardDocker is the service that relays dockerSocket to the guest's engine, if it has one.
-func (s *supervisor) forwardDocker(ctx context.Context, client *guest.Client) error {
-	return forward.Socket(ctx, filepath.Join(s.sockets, dockerSocket), func(ctx context.Context) (guest.Stream, error) {
-		return client.DialUnix(ctx, dockerInGuest)
-	})
-}
 
 // DockerHost returns the value of DOCKER_HOST for an instance, once its engine answers there.
 func (m *Manager) DockerHost(ctx context.Context, name string) (string, error) {
@@ -34,17 +19,17 @@ func (m *Manager) DockerHost(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	defer client.Close()
-	limited, cancel := context.WithTimeout(ctx, dockerLimit)
+	limited, cancel := context.WithTimeout(ctx, state.DockerLimit)
 	defer cancel()
-	engine, err := client.DialUnix(limited, dockerInGuest)
+	engine, err := client.DialUnix(limited, state.DockerInGuest)
 	if err != nil {
 		return "", &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: name +
 			" has no Docker Engine that its user can reach: run `ccloudvm create docker`, or `ccloudvm create ciao` for a cluster"}
 	}
 	engine.Close()
-	socket := m.socket(name, dockerSocket)
+	socket := m.Layout.Socket(name, state.DockerSocket)
 	for !dockerAnswers(limited, socket) {
-		if wait.Sleep(limited, firstRetry) == nil {
+		if wait.Sleep(limited, supervisor.FirstRetry) == nil {
 			continue
 		}
 		if ctx.Err() != nil {

@@ -6,33 +6,36 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // A Draft is an instance that is being created. It holds the instance's lock until Close, and is
 // all that package create may do to an instance.
 type Draft struct {
 	// Record may be changed; Save stores it.
-	Record *Record
+	Record *state.Record
 
 	m     *Manager
-	lock  *lock
+	lock  *state.Lock
 	bound bool // the guest has its project's bind mounts
 }
 
 // Reserve stores the record of a new instance. It takes the name, the lock and the addresses in one
 // step, so that parallel creations never choose the same. An empty name is derived from the
 // workload's.
-func (m *Manager) Reserve(ctx context.Context, r *Record) (*Draft, error) {
-	r.SharePorts = sharePorts
+func (m *Manager) Reserve(ctx context.Context, r *state.Record) (*Draft, error) {
+	r.SharePorts = state.SharePorts
 	namesake := r.Workload
 	if r.Project != nil {
 		namesake = r.Project.Dir + "-" + r.Project.Machine
@@ -40,14 +43,14 @@ func (m *Manager) Reserve(ctx context.Context, r *Record) (*Draft, error) {
 	return m.reserve(ctx, r, namesake, "create")
 }
 
-func (m *Manager) reserve(ctx context.Context, r *Record, namesake, verb string) (*Draft, error) {
-	if err := m.Layout.prepare(); err != nil {
-		return nil, hostError("cannot create the state directory", err)
+func (m *Manager) reserve(ctx context.Context, r *state.Record, namesake, verb string) (*Draft, error) {
+	if err := m.Layout.Prepare(); err != nil {
+		return nil, ccloudvm.HostError("cannot create the state directory", err)
 	}
 	d := &Draft{Record: r, m: m}
 	r.UUID, r.Created = uuid.NewString(), time.Now()
-	return d, m.allocate(ctx, func(names []string) (err error) {
-		if r.Name, err = ChooseName(r.Name, namesake, names); err != nil {
+	return d, m.Layout.Allocate(ctx, func(names []string) (err error) {
+		if r.Name, err = state.ChooseName(r.Name, namesake, names); err != nil {
 			return err
 		}
 		m.choosePorts(r, names)
@@ -57,14 +60,14 @@ func (m *Manager) reserve(ctx context.Context, r *Record, namesake, verb string)
 		if err := m.attach(r, names); err != nil {
 			return err
 		}
-		if d.lock, err = m.hold(ctx, r.Name, verb); err != nil {
+		if d.lock, err = m.Layout.Hold(ctx, r.Name, verb); err != nil {
 			return err
 		}
 		if err := os.Mkdir(m.Layout.Dir(r.Name), 0o700); err != nil {
-			d.lock.releaseAndRemove()
-			return hostError("cannot create the instance's directory", err)
+			d.lock.ReleaseAndRemove()
+			return ccloudvm.HostError("cannot create the instance's directory", err)
 		}
-		if _, err := m.Layout.authority(r); err != nil { // before two processes need it
+		if _, err := m.Layout.Authority(r); err != nil { // before two processes need it
 			return d.Discard(err)
 		}
 		if err := d.Save(); err != nil {
@@ -78,7 +81,7 @@ func (m *Manager) address(vm ccloudvm.VM, names []string) (netip.Addr, error) {
 	if err := checkAddress(netip.Addr{}, serialPort(vm)); err != nil {
 		return netip.Addr{}, err
 	}
-	if vm.HostIP != "" && vm.HostIP != allAddresses {
+	if vm.HostIP != "" && vm.HostIP != state.AllAddresses {
 		addr := netip.MustParseAddr(vm.HostIP) // checked by workload.Check
 		return addr, checkAddress(addr, vm.Ports)
 	}
@@ -88,7 +91,7 @@ func (m *Manager) address(vm ccloudvm.VM, names []string) (netip.Addr, error) {
 	}
 	var taken []netip.Addr
 	for _, name := range names {
-		if r, err := m.load(name); err == nil {
+		if r, err := m.Layout.Load(name); err == nil {
 			taken = append(taken, r.Address)
 		}
 	}
@@ -97,28 +100,28 @@ func (m *Manager) address(vm ccloudvm.VM, names []string) (netip.Addr, error) {
 
 // Reopen locks an existing instance, to resume its creation.
 func (m *Manager) Reopen(ctx context.Context, name string) (*Draft, error) {
-	held, r, err := m.take(ctx, name, "create")
+	held, r, err := m.Layout.Take(ctx, name, "create")
 	if err != nil {
 		return nil, err
 	}
 	// A prune that began before the instance was locked must end first.
-	if err := m.allocate(ctx, func([]string) error { return nil }); err != nil {
-		held.release()
+	if err := m.Layout.Allocate(ctx, func([]string) error { return nil }); err != nil {
+		held.Release()
 		return nil, err
 	}
 	return &Draft{Record: r, m: m, lock: held}, nil
 }
 
 // Save stores the record.
-func (d *Draft) Save() error { return d.m.save(d.Record) }
+func (d *Draft) Save() error { return d.m.Layout.Save(d.Record) }
 
 // Close releases the lock.
-func (d *Draft) Close() { d.lock.release() }
+func (d *Draft) Close() { d.lock.Release() }
 
 // Discard removes the instance, within a deadline of its own. It returns cause, along with any
 // failure to remove it.
 func (d *Draft) Discard(cause error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), destroyLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), state.DestroyLimit)
 	defer cancel()
 	if err := d.m.destroy(ctx, d.Record.Name, d.lock); err != nil {
 		return fmt.Errorf("%w\n%s could not be removed: %w", cause, d.Record.Name, err)
@@ -126,18 +129,18 @@ func (d *Draft) Discard(cause error) error {
 	return cause
 }
 
-func (d *Draft) file(name string) string { return d.m.Layout.file(d.Record.Name, name) }
+func (d *Draft) file(name string) string { return d.m.Layout.File(d.Record.Name, name) }
 
 // MakeDisk creates an empty overlay on the record's layer or image, and copies the firmware.
 func (d *Draft) MakeDisk(ctx context.Context) (err error) {
 	r := d.Record
-	if below, _ := d.m.Layout.below(r); r.Layer != "" {
-		err = overlay(ctx, below, d.file(diskFile), r.Spec.VM.DiskGiB)
+	if below, _ := d.m.Layout.Below(r); r.Layer != "" {
+		err = disks.Overlay(ctx, below, d.file(state.DiskFile), r.Spec.VM.DiskGiB)
 	} else {
-		err = image.Overlay(ctx, d.m.Layout.image(r), d.file(diskFile), int64(r.Spec.VM.DiskGiB)<<30)
+		err = image.Overlay(ctx, d.m.Layout.Image(r), d.file(state.DiskFile), int64(r.Spec.VM.DiskGiB)<<30)
 	}
 	if err != nil {
-		return hostError("cannot create the disk", err)
+		return ccloudvm.HostError("cannot create the disk", err)
 	}
 	return d.copyFirmware(ctx)
 }
@@ -146,7 +149,7 @@ func (d *Draft) MakeDisk(ctx context.Context) (err error) {
 func (d *Draft) WriteSeed(userData []byte) error { return writeSeed(d.m.Layout, d.Record, userData) }
 
 // Launch starts the machine and returns when QEMU runs.
-func (d *Draft) Launch(ctx context.Context) (Run, error) { return d.m.launch(ctx, d.Record.Name) }
+func (d *Draft) Launch(ctx context.Context) (state.Run, error) { return d.m.launch(ctx, d.Record.Name) }
 
 // Reattach reports whether the machine still runs. If so, it is unpaused and has a supervisor.
 func (d *Draft) Reattach(ctx context.Context) (running bool, err error) {
@@ -161,28 +164,30 @@ func (d *Draft) Reattach(ctx context.Context) (running bool, err error) {
 
 // Running reports whether QEMU runs.
 func (d *Draft) Running() bool {
-	_, running := d.m.process(d.Record.Name)
+	_, running := d.m.Layout.Process(d.Record.Name)
 	return running
 }
 
 // Run returns the supervisor's notes about the latest run.
-func (d *Draft) Run() (Run, error) { return d.m.Layout.run(d.Record.Name) }
+func (d *Draft) Run() (state.Run, error) { return d.m.Layout.Run(d.Record.Name) }
 
 // Supervised reports whether the supervisor is alive.
-func (d *Draft) Supervised() bool { return held(d.file(supervisorLockFile)) }
+func (d *Draft) Supervised() bool { return state.Held(d.file(state.SupervisorLockFile)) }
 
 // Logs returns the paths of the guest's progress reports, one JSON object a line, and its console.
-func (d *Draft) Logs() (events, console string) { return d.file(eventsFile), d.file(consoleFile) }
+func (d *Draft) Logs() (events, console string) {
+	return d.file(state.EventsFile), d.file(state.ConsoleFile)
+}
 
 // Abort kills the machine and drops its saved RAM.
 func (d *Draft) Abort(ctx context.Context) error {
 	name := d.Record.Name
-	if _, err := d.m.halt(ctx, name, qemu.Limits{Quit: quitLimit}); err != nil {
+	if _, err := d.m.halt(ctx, name, qemu.Limits{Quit: state.QuitLimit}); err != nil {
 		return err
 	}
 	d.m.dismiss(ctx, name)
-	if err := d.m.Layout.forget(name); err != nil {
-		return hostError("cannot remove the saved RAM of "+name, err)
+	if err := d.m.Layout.Forget(name); err != nil {
+		return ccloudvm.HostError("cannot remove the saved RAM of "+name, err)
 	}
 	return nil
 }
@@ -191,7 +196,7 @@ func (d *Draft) Abort(ctx context.Context) error {
 func (d *Draft) Respecify(ctx context.Context, spec ccloudvm.Spec) error {
 	r := d.Record
 	r.Spec, r.Shares, r.Layer, r.MAC, r.MachineID = spec, nil, "", "", ""
-	return d.m.allocate(ctx, func(names []string) error {
+	return d.m.Layout.Allocate(ctx, func(names []string) error {
 		d.m.choosePorts(r, names)
 		return d.m.attach(r, names)
 	})
@@ -221,4 +226,29 @@ func (d *Draft) PerInstance(ctx context.Context, report Report) error {
 	}
 	d.Record.Due = len(d.Record.Spec.PerInstance) > 0
 	return d.m.runCommands(ctx, d.Record, true, report)
+}
+
+// UseImage makes a cached image the instance's base.
+func (d *Draft) UseImage(ctx context.Context, img image.Image) error {
+	return d.keep(ctx, img, func(id string) { d.Record.Image, d.Record.Base = img, id })
+}
+
+// MountImage shares a cached image with the guest, read-only, for the guest's own VMs. The guest
+// sees it at its path in the cache, because an image store finds it by the name of that directory.
+func (d *Draft) MountImage(ctx context.Context, name string, img image.Image) error {
+	return d.keep(ctx, img, func(id string) {
+		d.Record.SetMount(ccloudvm.Mount{Tag: ccloudvm.ImageTag(name), Path: d.m.Layout.Bases().Path(id), GuestPath: filepath.Dir(img.Disk), ReadOnly: true})
+	})
+}
+
+func (d *Draft) keep(ctx context.Context, img image.Image, use func(id string)) error {
+	bases := d.m.Layout.Bases()
+	return bases.Locked(ctx, func() error {
+		kept, err := bases.Keep(ctx, img)
+		if err != nil {
+			return ccloudvm.HostError("cannot store the base image in "+bases.Dir, err)
+		}
+		use(kept.ID)
+		return d.Save()
+	})
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
@@ -20,8 +22,8 @@ type Removal struct {
 
 // Edit changes the machine of an instance. A running one has other ports, other directories and a
 // larger disk at once; later are the things that it gets at its next start.
-func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Removal) (later []string, err error) {
-	return m.edit(ctx, name, o, func(r *Record) error {
+func (m *Manager) Edit(ctx context.Context, name string, o state.Overrides, without Removal) (later []string, err error) {
+	return m.edit(ctx, name, o, func(r *state.Record) error {
 		if err := closePorts(r, without.Ports); err != nil {
 			return err
 		}
@@ -30,13 +32,13 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 }
 
 // edit changes a record, applies the overrides, and updates the machine to match.
-func (m *Manager) edit(ctx context.Context, name string, o Overrides, change func(*Record) error) (later []string, err error) {
-	err = m.onDisk(ctx, name, "edit", func(r *Record, monitor *qemu.Monitor) error {
-		if _, suspended := m.Layout.suspension(name); suspended {
+func (m *Manager) edit(ctx context.Context, name string, o state.Overrides, change func(*state.Record) error) (later []string, err error) {
+	err = m.onDisk(ctx, name, "edit", func(r *state.Record, monitor *qemu.Monitor) error {
+		if _, suspended := m.Layout.Suspension(name); suspended {
 			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended and cannot be changed: resume it first"}
 		}
 		// An instance that cannot be migrated can still be edited, except for its disk.
-		if err := m.migrate(ctx, r); err != nil && o.DiskGiB != 0 {
+		if err := m.Disks().Migrate(ctx, r); err != nil && o.DiskGiB != 0 {
 			return err
 		}
 		before, had := r.Spec.VM, r.Shares
@@ -45,11 +47,11 @@ func (m *Manager) edit(ctx context.Context, name string, o Overrides, change fun
 			return err
 		}
 		if o.DiskGiB != 0 { // an earlier release may have recorded less than the base image has
-			disk, err := m.diskInfo(ctx, name)
+			disk, err := m.Disks().Inspect(ctx, name)
 			if err != nil {
 				return err
 			}
-			before.DiskGiB = disk.gib()
+			before.DiskGiB = disk.GiB()
 		}
 		if o.DiskGiB != 0 && o.DiskGiB < before.DiskGiB {
 			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("the disk of %s has %d GiB, and can only grow", name, before.DiskGiB)}
@@ -105,9 +107,9 @@ func except[T comparable](list, others []T) []T {
 }
 
 // dropMounts takes directories away from a record.
-func dropMounts(r *Record, paths []string) error {
+func dropMounts(r *state.Record, paths []string) error {
 	for _, path := range paths {
-		named := func(m ccloudvm.Mount) bool { return m.InGuest() == inHome(path, r.User) }
+		named := func(m ccloudvm.Mount) bool { return m.InGuest() == state.InHome(path, r.User) }
 		if !slices.ContainsFunc(r.Spec.VM.Mounts, named) {
 			named = func(m ccloudvm.Mount) bool { return m.Path == path }
 		}
@@ -138,25 +140,25 @@ func changed(before, after ccloudvm.VM) (names []string) {
 
 // plan applies overrides to a record and refuses what cannot work. It saves nothing but the
 // addresses in new networks.
-func (m *Manager) plan(ctx context.Context, r *Record, o Overrides) error {
+func (m *Manager) plan(ctx context.Context, r *state.Record, o state.Overrides) error {
 	if !r.Complete {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("the creation of %s was not completed: delete it and create it again", r.Name)}
 	}
 	var err error
-	if o.Mounts, err = placeMounts(o.Mounts, r.User); err != nil {
+	if o.Mounts, err = state.PlaceMounts(o.Mounts, r.User); err != nil {
 		return err
 	}
 	hostIP := r.Spec.VM.HostIP
 	origins := map[string]workload.Position{}
-	if err := o.apply(&r.Spec.VM, origins); err != nil {
+	if err := o.Merge(&r.Spec.VM, origins); err != nil {
 		return err
 	}
 	if err := m.CheckSecrets(r.Spec.VM.Egress, o.Secrets); err != nil {
 		return err
 	}
 	r.Bind(o.Secrets)
-	everywhere(&r.Spec.VM)
-	if err := errors.Join(workload.Check(r.Spec, origins), checkMounts(o.Mounts), checkDrives(o.Drives), m.checkHost(r.Spec.VM)); err != nil {
+	state.Everywhere(&r.Spec.VM)
+	if err := errors.Join(workload.Check(r.Spec, origins), checkMounts(o.Mounts), supervisor.CheckDrives(o.Drives), m.checkHost(r.Spec.VM)); err != nil {
 		return err
 	}
 	if r.Spec.VM.HostIP != hostIP {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // Limits of a firmware image.
@@ -38,8 +39,8 @@ func (d *Draft) copyFirmware(ctx context.Context) error {
 	if err != nil {
 		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("cannot read the firmware %s: %v", from, err), Cause: err}
 	}
-	if err := writeFile(d.file(biosFile), b); err != nil {
-		return hostError("cannot copy the firmware", err)
+	if err := state.WriteFile(d.file(state.BIOSFile), b); err != nil {
+		return ccloudvm.HostError("cannot copy the firmware", err)
 	}
 	return nil
 }

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 )
 
 // gitIdentity is the author of a user's commits.
@@ -52,8 +54,8 @@ func (g gitIdentity) apply(ctx context.Context, client *guest.Client, limit time
 	if g == (gitIdentity{}) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutError("timed out after %v", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("timed out after %v", limit))
 	defer cancel()
-	_, err := AsRoot(ctx, client, "git.sh", strings.NewReader(g.config()))
+	_, err := guestos.AsRoot(ctx, client, "git.sh", strings.NewReader(g.config()))
 	return err
 }

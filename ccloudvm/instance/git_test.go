@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -14,7 +15,8 @@ func TestGitIdentityReachesTheGuest(t *testing.T) {
 	require.Command(t, "git")
 	t.Setenv("GIT_CONFIG_GLOBAL", "")
 	os.Unsetenv("GIT_CONFIG_GLOBAL")
-	g, client := connectedGuest(t, bareSupervisor(t).layout)
+	g := vmtest.NewFakeGuest(t, t.TempDir())
+	client := g.Connect()
 	require.NoError(t, os.Mkdir(filepath.Join(g.Root, "etc"), 0o755))
 	caller := Caller{Home: t.TempDir(), Getenv: func(string) string { return "" }}
 	onHost := func(file, key, value string) {

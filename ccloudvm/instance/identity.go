@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/templates"
@@ -32,7 +33,7 @@ func (d *Draft) NewHostKey() (guest.Key, error) {
 func (m *Manager) PublicKey() (string, error) {
 	user, err := guest.EnsureKey(m.Layout.KeyFile(), "ccloudvm")
 	if err != nil {
-		return "", hostError("cannot create the SSH key of your instances", err)
+		return "", ccloudvm.HostError("cannot create the SSH key of your instances", err)
 	}
 	return user.PublicLine, nil
 }

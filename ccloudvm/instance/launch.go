@@ -10,33 +10,28 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
-)
-
-// These limits are generous, because the host may be busy. A process that exits is noticed at once.
-const (
-	monitorLimit = 2 * time.Minute            // until a new QEMU answers
-	launchLimit  = monitorLimit + time.Minute // for a supervisor, which first tries the accelerator
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 )
 
 // launch starts the supervisor of an instance and returns when QEMU runs.
-func (m *Manager) launch(ctx context.Context, name string) (Run, error) {
-	r, err := m.load(name)
+func (m *Manager) launch(ctx context.Context, name string) (state.Run, error) {
+	r, err := m.Layout.Load(name)
 	if err == nil {
-		err = r.checkProjectPaths()
+		err = r.CheckProjectPaths()
 	}
 	if err == nil {
-		err = m.checkDisk(ctx, r)
+		err = m.Disks().Check(ctx, r)
 	}
 	if err != nil {
-		return Run{}, err
+		return state.Run{}, err
 	}
 	// A port may have been taken since it was chosen, and QEMU does not say why it cannot bind.
 	taken := checkAddress(r.Address, r.Spec.VM.Ports)
 	id := uuid.NewString()
 	gone, err := m.supervise(ctx, name, id)
 	if err != nil {
-		return Run{}, err
+		return state.Run{}, err
 	}
 	run, err := m.launched(ctx, name, id, gone)
 	if err != nil && taken != nil && ctx.Err() == nil {
@@ -50,16 +45,16 @@ func (m *Manager) launch(ctx context.Context, name string) (Run, error) {
 func (m *Manager) supervise(ctx context.Context, name, id string) (<-chan error, error) {
 	log, err := os.OpenFile(m.Layout.SupervisorLog(name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
-		return nil, hostError("cannot open the supervisor's log", err)
+		return nil, ccloudvm.HostError("cannot open the supervisor's log", err)
 	}
 	defer log.Close()
 	cmd := m.Supervise(name, id)
-	inOwnScope(ctx, cmd, name)
+	supervisor.InOwnScope(ctx, cmd, name)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = nil, log, log
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
-		return nil, hostError("cannot start the supervisor", err)
+		return nil, ccloudvm.HostError("cannot start the supervisor", err)
 	}
 	gone := make(chan error, 1)
 	go func() { gone <- cmd.Wait() }()
@@ -67,18 +62,18 @@ func (m *Manager) supervise(ctx context.Context, name, id string) (<-chan error,
 }
 
 // launched waits until the supervisor records that QEMU has started or failed.
-func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan error) (Run, error) {
-	within := launchLimit
-	if info, err := os.Stat(m.Layout.file(name, memoryFile)); err == nil {
-		within += stateLimit(int(info.Size() >> 20))
+func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan error) (state.Run, error) {
+	within := supervisor.LaunchLimit
+	if info, err := os.Stat(m.Layout.File(name, state.MemoryFile)); err == nil {
+		within += state.StateLimit(int(info.Size() >> 20))
 	}
 	within = Limit(ctx, within)
 	limit := time.NewTimer(within)
 	defer limit.Stop()
-	tick := time.NewTicker(pollEvery / 5)
+	tick := time.NewTicker(state.PollEvery / 5)
 	defer tick.Stop()
 	for {
-		run, err := m.Layout.run(name)
+		run, err := m.Layout.Run(name)
 		noted := err == nil && run.ID == id
 		switch {
 		case noted && run.Failure != "":
@@ -88,12 +83,12 @@ func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan err
 		}
 		select {
 		case err := <-gone:
-			if again, readErr := m.Layout.run(name); readErr == nil && again.ID == id && (again.Failure != "" || !again.Started.IsZero()) {
+			if again, readErr := m.Layout.Run(name); readErr == nil && again.ID == id && (again.Failure != "" || !again.Started.IsZero()) {
 				continue // it wrote the file between our read and its exit
 			}
-			return run, hostError("the supervisor of "+name+" exited immediately"+m.Hint(name, "see `ccloudvm logs --supervisor "+name+"`"), orUnknown(err))
+			return run, ccloudvm.HostError("the supervisor of "+name+" exited immediately"+m.Hint(name, "see `ccloudvm logs --supervisor "+name+"`"), orUnknown(err))
 		case <-limit.C:
-			return run, timeoutError("QEMU did not start within %v%s", within, m.Hint(name, "see `ccloudvm logs --supervisor "+name+"`"))
+			return run, ccloudvm.TimeoutError("QEMU did not start within %v%s", within, m.Hint(name, "see `ccloudvm logs --supervisor "+name+"`"))
 		case <-ctx.Done():
 			return run, context.Cause(ctx)
 		case <-tick.C:
@@ -111,15 +106,4 @@ func orUnknown(err error) error {
 // startError wraps QEMU's message about a failed start.
 func (m *Manager) startError(text string) error {
 	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: text}
-}
-
-// stretch scales a limit that fits hardware virtualisation to the accelerator that runs.
-func stretch(a qemu.Accelerator, limit time.Duration) time.Duration {
-	return limit * time.Duration(a.TimeScale())
-}
-
-// process is the QEMU of an instance, if it runs.
-func (m *Manager) process(name string) (qemu.Process, bool) {
-	p, err := qemu.Attach(m.Layout.Dir(name))
-	return p, err == nil
 }

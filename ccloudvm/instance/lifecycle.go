@@ -5,32 +5,27 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/internal/wait"
-)
-
-// Limits of ending a machine.
-const (
-	quitLimit    = 5 * time.Second  // from quit to QEMU's end
-	destroyLimit = 60 * time.Second // for removing an instance, its QEMU included
-	stopLimit    = 15 * time.Second // for the work of a shutdown, with hardware virtualisation
 )
 
 // Start boots a stopped instance and returns when it accepts logins and its per_boot commands have
 // ended. Overrides are kept for later starts; the disk's size cannot change.
-func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Report) (ccloudvm.Instance, error) {
-	held, err := m.hold(ctx, name, "start")
+func (m *Manager) Start(ctx context.Context, name string, o state.Overrides, report Report) (ccloudvm.Instance, error) {
+	held, err := m.Layout.Hold(ctx, name, "start")
 	if err != nil {
 		return ccloudvm.Instance{}, err
 	}
-	defer held.release()
-	r, err := m.load(name)
+	defer held.Release()
+	r, err := m.Layout.Load(name)
 	if err != nil {
-		held.releaseAndRemove()
+		held.ReleaseAndRemove()
 		return ccloudvm.Instance{}, err
 	}
 	if o.DiskGiB != 0 {
@@ -38,22 +33,22 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 	}
 	if running, err := m.clearAway(ctx, name); err != nil {
 		return ccloudvm.Instance{}, err
-	} else if running && o.any() {
+	} else if running && o.Any() {
 		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is already running: change it with `ccloudvm edit`"}
 	} else if running {
 		return m.resume(ctx, r)
 	}
-	if err := m.migrate(ctx, r); err != nil {
+	if err := m.Disks().Migrate(ctx, r); err != nil {
 		return ccloudvm.Instance{}, err
 	}
 	phase := "boot"
-	_, suspended := m.Layout.suspension(name)
+	_, suspended := m.Layout.Suspension(name)
 	if suspended {
-		if phase = "resume"; o.any() {
+		if phase = "resume"; o.Any() {
 			return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended and cannot be changed: resume it first"}
 		}
 	} else {
-		r.SharePorts = sharePorts
+		r.SharePorts = state.SharePorts
 		if err := preserveHosts(m.Layout, r); err != nil {
 			return ccloudvm.Instance{}, err
 		}
@@ -77,8 +72,8 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 }
 
 // boot starts a guest that has been set up before and waits until it accepts logins.
-func (m *Manager) boot(ctx context.Context, r *Record, report Report) error {
-	_, suspended := m.Layout.suspension(r.Name)
+func (m *Manager) boot(ctx context.Context, r *state.Record, report Report) error {
+	_, suspended := m.Layout.Suspension(r.Name)
 	run, err := m.launch(ctx, r.Name)
 	if err != nil {
 		return err
@@ -89,12 +84,12 @@ func (m *Manager) boot(ctx context.Context, r *Record, report Report) error {
 
 // FinishStart does what an interrupted or failed Start left undone in a running instance.
 func (m *Manager) FinishStart(ctx context.Context, name string, report Report) error {
-	held, r, err := m.take(ctx, name, "start")
+	held, r, err := m.Layout.Take(ctx, name, "start")
 	if err != nil {
 		return err
 	}
-	defer held.release()
-	run, _ := m.Layout.run(name) // without run.json, the time limits for KVM apply
+	defer held.Release()
+	run, _ := m.Layout.Run(name) // without run.json, the time limits for KVM apply
 	report.say(PhaseBegins, "boot")
 	if err := m.afterLaunch(ctx, r, run, true, report); err != nil {
 		return EndedBy(ctx, err, "boot")
@@ -103,18 +98,18 @@ func (m *Manager) FinishStart(ctx context.Context, name string, report Report) e
 }
 
 // afterLaunch waits for a login, and gives the guest its networks, settings and mounts.
-func (m *Manager) afterLaunch(ctx context.Context, r *Record, run Run, suspended bool, report Report) error {
+func (m *Manager) afterLaunch(ctx context.Context, r *state.Record, run state.Run, suspended bool, report Report) error {
 	client, err := m.dialReporting(ctx, r, Limit(ctx, run.LoginLimit()), report)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	if suspended {
-		if err := setClock(ctx, client); err != nil {
+		if err := guestos.SetClock(ctx, client); err != nil {
 			report.say(Message, "warning: the guest's clock may be wrong: %v", err)
 		}
 	} else {
-		checkRoot(ctx, client, r, run.Stretch(sshLimit), report)
+		checkRoot(ctx, client, r, run.Stretch(state.SSHLimit), report)
 	}
 	if err := m.ensureSpace(ctx, client, r, run); err != nil {
 		report.say(Message, "warning: %v", err)
@@ -130,28 +125,28 @@ func (m *Manager) afterLaunch(ctx context.Context, r *Record, run Run, suspended
 // clearAway ends a QEMU whose guest shut down or crashed without a supervisor. It returns whether
 // the guest still runs.
 func (m *Manager) clearAway(ctx context.Context, name string) (running bool, err error) {
-	p, running := m.process(name)
+	p, running := m.Layout.Process(name)
 	if !running {
 		return false, nil
 	}
-	if status, err := m.askStatus(ctx, name, commandSocket); err != nil || status != qemu.Off && !status.Crashed() {
+	if status, err := m.askStatus(ctx, name, state.CommandSocket); err != nil || status != qemu.Off && !status.Crashed() {
 		return true, nil
 	}
-	if _, err := p.Stop(ctx, m.socket(name, commandSocket), qemu.Limits{Quit: quitLimit}); err != nil {
-		return true, hostError("the guest shut down, but its QEMU does not exit", err)
+	if _, err := p.Stop(ctx, m.Layout.Socket(name, state.CommandSocket), qemu.Limits{Quit: state.QuitLimit}); err != nil {
+		return true, ccloudvm.HostError("the guest shut down, but its QEMU does not exit", err)
 	}
 	return false, nil
 }
 
 // resume continues a paused instance, and gives a running one a new supervisor if it lost its own.
-func (m *Manager) resume(ctx context.Context, r *Record) (ccloudvm.Instance, error) {
-	status, err := m.askStatus(ctx, r.Name, commandSocket)
-	supervised := held(m.Layout.file(r.Name, supervisorLockFile))
+func (m *Manager) resume(ctx context.Context, r *state.Record) (ccloudvm.Instance, error) {
+	status, err := m.askStatus(ctx, r.Name, state.CommandSocket)
+	supervised := state.Held(m.Layout.File(r.Name, state.SupervisorLockFile))
 	switch {
 	case err == nil && (status == qemu.Paused || status == qemu.IOError):
 		// Memory from an interrupted suspend no longer matches the disk once the guest runs.
-		if err := m.Layout.forget(r.Name); err != nil {
-			return ccloudvm.Instance{}, hostError("cannot remove the saved memory", err)
+		if err := m.Layout.Forget(r.Name); err != nil {
+			return ccloudvm.Instance{}, ccloudvm.HostError("cannot remove the saved memory", err)
 		}
 		if err := m.proceed(ctx, r.Name); err != nil {
 			return ccloudvm.Instance{}, err
@@ -175,16 +170,16 @@ func (m *Manager) adopt(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	limit, cancel := context.WithTimeout(ctx, launchLimit)
+	limit, cancel := context.WithTimeout(ctx, supervisor.LaunchLimit)
 	defer cancel()
-	for !held(m.Layout.file(name, supervisorLockFile)) {
+	for !state.Held(m.Layout.File(name, state.SupervisorLockFile)) {
 		select {
 		case err := <-gone:
-			return hostError("the supervisor of "+name+" exited immediately (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
+			return ccloudvm.HostError("the supervisor of "+name+" exited immediately (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
 		default:
 		}
-		if wait.Sleep(limit, pollEvery/5) != nil {
-			return timeoutError("no supervisor took over %s within %v", name, launchLimit)
+		if wait.Sleep(limit, state.PollEvery/5) != nil {
+			return ccloudvm.TimeoutError("no supervisor took over %s within %v", name, supervisor.LaunchLimit)
 		}
 	}
 	return nil
@@ -192,31 +187,31 @@ func (m *Manager) adopt(ctx context.Context, name string) error {
 
 // proceed unpauses a guest.
 func (m *Manager) proceed(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, quitLimit)
+	ctx, cancel := context.WithTimeout(ctx, state.QuitLimit)
 	defer cancel()
-	monitor, err := qemu.Dial(ctx, m.socket(name, commandSocket))
+	monitor, err := qemu.Dial(ctx, m.Layout.Socket(name, state.CommandSocket))
 	if err == nil {
 		defer monitor.Close()
 		err = monitor.Continue(ctx)
 	}
 	if err != nil {
-		return hostError("cannot continue the guest", err)
+		return ccloudvm.HostError("cannot continue the guest", err)
 	}
 	return nil
 }
 
 // change applies the overrides given to start.
-func (m *Manager) change(ctx context.Context, r *Record, o Overrides) error {
+func (m *Manager) change(ctx context.Context, r *state.Record, o state.Overrides) error {
 	if err := m.plan(ctx, r, o); err != nil {
 		return err
 	}
-	if err := r.checkProjectPaths(); err != nil {
+	if err := r.CheckProjectPaths(); err != nil {
 		return err
 	}
 	if err := checkMounts(r.Spec.VM.Mounts); err != nil {
 		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Cause: err, Text: err.Error() + "; `ccloudvm unmount` removes the mount"}
 	}
-	if err := checkDrives(r.Spec.VM.Drives); err != nil {
+	if err := supervisor.CheckDrives(r.Spec.VM.Drives); err != nil {
 		return err
 	}
 	if err := checkAddress(r.Address, append(serialPort(r.Spec.VM), r.Spec.VM.Ports...)); err != nil {
@@ -232,16 +227,16 @@ func (m *Manager) change(ctx context.Context, r *Record, o Overrides) error {
 // two worked. A suspended guest is resumed first, so that it shuts down cleanly. If ctx ends, the
 // guest keeps its power.
 func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
-	held, r, err := m.take(ctx, name, "stop")
+	held, r, err := m.Layout.Take(ctx, name, "stop")
 	if err != nil {
 		return "", err
 	}
-	defer held.release()
-	_ = m.migrate(ctx, r) // QEMU may hold the last copy of the image; start reports a failure
-	defer m.finishMigration(ctx, r)
-	if _, suspended := m.Layout.suspension(name); suspended {
+	defer held.Release()
+	_ = m.Disks().Migrate(ctx, r) // QEMU may hold the last copy of the image; start reports a failure
+	defer m.Disks().FinishMigration(ctx, r)
+	if _, suspended := m.Layout.Suspension(name); suspended {
 		// An interrupted suspend leaves a paused QEMU behind.
-		if _, err := m.halt(ctx, name, qemu.Limits{Quit: quitLimit}); err != nil {
+		if _, err := m.halt(ctx, name, qemu.Limits{Quit: state.QuitLimit}); err != nil {
 			return "", err
 		}
 		if _, err := m.launch(ctx, name); err != nil {
@@ -254,7 +249,7 @@ func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (q
 // shutDown is Stop for an instance that is locked and not suspended.
 func (m *Manager) shutDown(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
 	off := false
-	if monitor, err := qemu.Dial(context.WithoutCancel(ctx), m.socket(name, commandSocket)); err == nil {
+	if monitor, err := qemu.Dial(context.WithoutCancel(ctx), m.Layout.Socket(name, state.CommandSocket)); err == nil {
 		off = m.awaitPowerOff(ctx, monitor, name, limit)
 		monitor.Close()
 	}
@@ -262,7 +257,7 @@ func (m *Manager) shutDown(ctx context.Context, name string, limit time.Duration
 		m.Waiting.say(Message, "%s may still be shutting down; `ccloudvm quit %[1]s` cuts its power", name)
 		return "", context.Cause(ctx)
 	}
-	how, err := m.halt(context.WithoutCancel(ctx), name, qemu.Limits{Quit: quitLimit})
+	how, err := m.halt(context.WithoutCancel(ctx), name, qemu.Limits{Quit: state.QuitLimit})
 	if off {
 		how = qemu.PowerOff
 	}
@@ -290,7 +285,7 @@ func (m *Manager) awaitPowerOff(ctx context.Context, monitor *qemu.Monitor, name
 			report.say(Message, "waiting for %s to shut down (%v of %v); to cut its power, press Ctrl-C and run `ccloudvm quit %[1]s`", name, next, limit)
 			next += stopProgressEvery
 		}
-		if monitor.PowerOff(ctx, min(pressEvery, limit-waited)) {
+		if monitor.PowerOff(ctx, min(supervisor.PressEvery, limit-waited)) {
 			return true
 		}
 	}
@@ -306,94 +301,87 @@ func halted(log string) bool {
 	if err != nil {
 		return false
 	}
-	end := Tail{Path: log, Offset: max(info.Size()-2*int64(len(words)), 0)}
+	end := state.Tail{Path: log, Offset: max(info.Size()-2*int64(len(words)), 0)}
 	return bytes.HasSuffix(bytes.TrimSpace(bytes.Join(end.Lines(), nil)), []byte(words))
 }
 
 // StopLimit returns how long an instance's guest may take to shut down.
 func (m *Manager) StopLimit(name string) time.Duration {
-	run, _ := m.Layout.run(name)
+	run, _ := m.Layout.Run(name)
 	return run.StopLimit()
 }
 
 // Quit ends QEMU at once, as if the power were cut. A suspended guest loses its saved memory.
 func (m *Manager) Quit(ctx context.Context, name string) (qemu.How, error) {
-	held, _, err := m.take(ctx, name, "quit")
+	held, _, err := m.Layout.Take(ctx, name, "quit")
 	if err != nil {
 		return "", err
 	}
-	defer held.release()
-	how, err := m.halt(ctx, name, qemu.Limits{Quit: quitLimit})
-	if _, suspended := m.Layout.suspension(name); err != nil || !suspended {
+	defer held.Release()
+	how, err := m.halt(ctx, name, qemu.Limits{Quit: state.QuitLimit})
+	if _, suspended := m.Layout.Suspension(name); err != nil || !suspended {
 		return how, err
 	}
-	return "its saved memory was discarded", m.Layout.forget(name)
+	return "its saved memory was discarded", m.Layout.Forget(name)
 }
 
 // halt ends the machine and waits until its supervisor has noted that.
 func (m *Manager) halt(ctx context.Context, name string, limits qemu.Limits) (qemu.How, error) {
-	p, running := m.process(name)
+	p, running := m.Layout.Process(name)
 	if !running {
 		return qemu.WasOff, nil
 	}
-	how, err := p.Stop(ctx, m.socket(name, commandSocket), limits)
+	how, err := p.Stop(ctx, m.Layout.Socket(name, state.CommandSocket), limits)
 	if err != nil {
-		return how, hostError(name+" cannot be stopped", err)
+		return how, ccloudvm.HostError(name+" cannot be stopped", err)
 	}
 	// The supervisor ends with QEMU. Bound the wait, because it may be stopped or stuck.
-	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), quitLimit)
+	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), state.QuitLimit)
 	defer cancel()
-	for held(m.Layout.file(name, supervisorLockFile)) && wait.Sleep(limit, pollEvery/5) == nil {
+	for state.Held(m.Layout.File(name, state.SupervisorLockFile)) && wait.Sleep(limit, state.PollEvery/5) == nil {
 	}
 	return how, nil
 }
 
 // Delete ends the instance and removes everything it owns, whatever state it is in.
 func (m *Manager) Delete(ctx context.Context, name string) error {
-	if err := CheckName(name); err != nil {
+	if err := state.CheckName(name); err != nil {
 		return err
 	}
-	held, err := m.hold(ctx, name, "delete")
+	held, err := m.Layout.Hold(ctx, name, "delete")
 	if err != nil {
 		return err
 	}
 	if _, err := os.Stat(m.Layout.Dir(name)); errors.Is(err, os.ErrNotExist) {
-		held.releaseAndRemove()
-		return m.notFound(name)
+		held.ReleaseAndRemove()
+		return m.Layout.NotFound(name)
 	}
-	ctx, cancel := context.WithTimeout(ctx, destroyLimit)
+	ctx, cancel := context.WithTimeout(ctx, state.DestroyLimit)
 	defer cancel()
 	if err := m.destroy(ctx, name, held); err != nil {
-		held.release()
+		held.Release()
 		return err
 	}
-	if err := m.sweepBases(ctx); err != nil {
+	if err := m.Disks().SweepBases(ctx); err != nil {
 		m.Log.Debug("unused base images were not removed", "err", err)
 	}
 	return nil
 }
 
 // destroy ends and removes an instance whose lock is held, and the lock with it.
-func (m *Manager) destroy(ctx context.Context, name string, l *lock) error {
-	if _, err := m.halt(ctx, name, qemu.Limits{Quit: quitLimit}); err != nil {
+func (m *Manager) destroy(ctx context.Context, name string, l *state.Lock) error {
+	if _, err := m.halt(ctx, name, qemu.Limits{Quit: state.QuitLimit}); err != nil {
 		return err
 	}
 	m.dismiss(ctx, name)
-	if r, err := m.load(name); err == nil && r.Copy != nil {
-		r.Copy.Unregister(ctx, r.remoteURL())
+	if r, err := m.Layout.Load(name); err == nil && r.Copy != nil {
+		r.Copy.Unregister(ctx, remoteURL(r))
 	}
 	m.abandonNetworks(name)
-	m.removeSockets(name)
+	m.Layout.RemoveSockets(name)
 	if err := os.RemoveAll(m.Layout.Dir(name)); err != nil {
-		return hostError("cannot remove the instance's directory", err)
+		return ccloudvm.HostError("cannot remove the instance's directory", err)
 	}
-	l.releaseAndRemove()
+	l.ReleaseAndRemove()
 	return nil
-}
-
-func (m *Manager) removeSockets(name string) {
-	if sockets, err := qemu.SocketDir(m.Layout.Dir(name)); err == nil {
-		os.RemoveAll(sockets)
-		os.Remove(filepath.Dir(sockets)) // when it was the last one
-	}
 }

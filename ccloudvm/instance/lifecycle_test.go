@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -24,25 +25,25 @@ import (
 func TestLifecycle(t *testing.T) {
 	m := testManager(t)
 	qemuPID, supervisorPID := emptyGuest(t, m, "vm")
-	state := func(want ccloudvm.State, reason string) {
+	expect := func(want ccloudvm.State, reason string) {
 		t.Helper()
 		i, err := m.Get(t.Context(), "vm")
 		if err != nil || i.State != want || !strings.Contains(i.Reason, reason) {
 			t.Fatalf("the instance is %s (%s), %v; want %s (%s)", i.State, i.Reason, err, want, reason)
 		}
 	}
-	state(ccloudvm.StateRunning, "")
-	if _, err := m.Start(t.Context(), "vm", Overrides{}, nil); !errors.Is(err, ccloudvm.ErrState) {
+	expect(ccloudvm.StateRunning, "")
+	if _, err := m.Start(t.Context(), "vm", state.Overrides{}, nil); !errors.Is(err, ccloudvm.ErrState) {
 		t.Errorf("start of a running instance = %v", err)
 	}
-	if _, err := m.Reserve(t.Context(), &Record{Name: "vm"}); !errors.Is(err, ccloudvm.ErrExists) {
+	if _, err := m.Reserve(t.Context(), &state.Record{Name: "vm"}); !errors.Is(err, ccloudvm.ErrExists) {
 		t.Errorf("create with a taken name = %v", err)
 	}
 
 	syscall.Kill(supervisorPID, syscall.SIGKILL)
-	eventually(t, "the supervisor is gone", func() bool { return !held(m.Layout.file("vm", supervisorLockFile)) })
-	state(ccloudvm.StateRunning, "ccloudvm start")
-	if _, err := m.Start(t.Context(), "vm", Overrides{}, nil); err != nil {
+	eventually(t, "the supervisor is gone", func() bool { return !state.Held(m.Layout.File("vm", state.SupervisorLockFile)) })
+	expect(ccloudvm.StateRunning, "ccloudvm start")
+	if _, err := m.Start(t.Context(), "vm", state.Overrides{}, nil); err != nil {
 		t.Fatalf("start for a new supervisor: %v", err)
 	}
 	eventually(t, "a new supervisor knows the run", func() bool {
@@ -50,16 +51,16 @@ func TestLifecycle(t *testing.T) {
 		return err == nil && i.State == ccloudvm.StateRunning && i.Reason == ""
 	})
 
-	vouched := func() bool { return held(m.Layout.file("vm", runsLockFile)) }
+	vouched := func() bool { return state.Held(m.Layout.File("vm", state.RunsLockFile)) }
 	eventually(t, "the supervisor vouches for the guest", vouched)
-	monitor, err := qemu.Dial(t.Context(), m.socket("vm", commandSocket))
+	monitor, err := qemu.Dial(t.Context(), m.Layout.Socket("vm", state.CommandSocket))
 	require.NoError(t, err)
 	require.NoError(t, monitor.Pause(t.Context()))
 	eventually(t, "it does not for a paused one", func() bool { return !vouched() })
 	require.NoError(t, errors.Join(monitor.Continue(t.Context()), monitor.Close()))
 	eventually(t, "it does again", vouched)
 
-	frozen := m.supervisorPID("vm")
+	frozen := m.Layout.SupervisorPID("vm")
 	if frozen == 0 {
 		t.Fatal("there is no supervisor")
 	}
@@ -75,7 +76,7 @@ func TestLifecycle(t *testing.T) {
 		list, err := m.List(t.Context())
 		return err == nil && list[0].State == ccloudvm.StateUnresponsive
 	})
-	state(ccloudvm.StateUnresponsive, "ccloudvm quit")
+	expect(ccloudvm.StateUnresponsive, "ccloudvm quit")
 	how, err := m.Quit(t.Context(), "vm")
 	if err != nil || how != qemu.Kill {
 		t.Errorf("quit of a QEMU that hangs: %s, %v", how, err)
@@ -87,7 +88,7 @@ func TestLifecycle(t *testing.T) {
 	if how, err := m.Stop(t.Context(), "vm", time.Second); err != nil || how != qemu.WasOff {
 		t.Errorf("stop of a stopped instance: %s, %v", how, err)
 	}
-	if _, err := m.Start(t.Context(), "vm", Overrides{DiskGiB: 5}, nil); !errors.Is(err, ccloudvm.ErrInvalid) {
+	if _, err := m.Start(t.Context(), "vm", state.Overrides{DiskGiB: 5}, nil); !errors.Is(err, ccloudvm.ErrInvalid) {
 		t.Errorf("start with another disk size = %v", err)
 	}
 	require.NoError(t, m.Delete(t.Context(), "vm"))
@@ -123,25 +124,25 @@ func TestDiskOfTheHostFillsUp(t *testing.T) {
 	require.Slow(t)
 	require.Root(t)
 	m := testManager(t)
-	state := m.Layout.State
-	if err := syscall.Mount("tmpfs", state, "tmpfs", 0, "size=8m"); err != nil {
+	dir := m.Layout.State
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"); err != nil {
 		t.Skip("no file system can be mounted here: " + err.Error())
 	}
 	t.Cleanup(func() {
 		if err := m.Delete(context.Background(), "vm"); err != nil {
 			t.Error(err)
 		}
-		syscall.Unmount(state, syscall.MNT_DETACH)
+		syscall.Unmount(dir, syscall.MNT_DETACH)
 	})
-	r := &Record{Name: "vm", UUID: uuid.NewString(), Complete: true, Accelerator: "tcg", Created: time.Now(),
+	r := &state.Record{Name: "vm", UUID: uuid.NewString(), Complete: true, Accelerator: "tcg", Created: time.Now(),
 		Spec: ccloudvm.Spec{VM: ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1}}}
-	sector, disk := filepath.Join(t.TempDir(), "sector"), m.Layout.file("vm", diskFile)
+	sector, disk := filepath.Join(t.TempDir(), "sector"), m.Layout.File("vm", state.DiskFile)
 	vmtest.BootSector(t, sector, "", vmtest.Fills)
-	require.NoError(t, errors.Join(os.MkdirAll(m.Layout.Dir("vm"), 0o700), m.save(r)))
+	require.NoError(t, errors.Join(os.MkdirAll(m.Layout.Dir("vm"), 0o700), m.Layout.Save(r)))
 	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", sector, disk, "32M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	require.NoError(t, writeFile(m.Layout.file("vm", seedFile), make([]byte, 2048)))
+	require.NoError(t, state.WriteFile(m.Layout.File("vm", state.SeedFile), make([]byte, 2048)))
 	if _, err := m.launch(t.Context(), "vm"); err != nil {
 		t.Fatal(err)
 	}
@@ -152,8 +153,8 @@ func TestDiskOfTheHostFillsUp(t *testing.T) {
 		}
 	}
 	eventually(t, "the guest waits for room", is(ccloudvm.StateUnresponsive, "free some space"))
-	require.NoError(t, syscall.Mount("tmpfs", state, "tmpfs", syscall.MS_REMOUNT, "size=100m"))
-	if _, err := m.Start(t.Context(), "vm", Overrides{}, nil); err != nil {
+	require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_REMOUNT, "size=100m"))
+	if _, err := m.Start(t.Context(), "vm", state.Overrides{}, nil); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the guest has come to its end", is(ccloudvm.StateStopped, "shut down"))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
@@ -23,7 +24,7 @@ const answerLimit = 500 * time.Millisecond
 
 // List describes all instances, by name. One that cannot be described is listed as failed.
 func (m *Manager) List(ctx context.Context) ([]ccloudvm.Instance, error) {
-	names, err := m.Names()
+	names, err := m.Layout.Names()
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +32,7 @@ func (m *Manager) List(ctx context.Context) ([]ccloudvm.Instance, error) {
 	var group sync.WaitGroup
 	for i, name := range names {
 		group.Go(func() {
-			r, err := m.load(name)
+			r, err := m.Layout.Load(name)
 			if m.inPassing(name, err) {
 				return
 			}
@@ -39,7 +40,7 @@ func (m *Manager) List(ctx context.Context) ([]ccloudvm.Instance, error) {
 				list[i] = ccloudvm.Instance{Name: name, State: ccloudvm.StateFailed, Reason: err.Error(), Directory: m.Layout.Dir(name)}
 				return
 			}
-			list[i] = m.describe(ctx, r, held(m.Layout.file(name, runsLockFile)))
+			list[i] = m.describe(ctx, r, state.Held(m.Layout.File(name, state.RunsLockFile)))
 		})
 	}
 	group.Wait()
@@ -52,7 +53,7 @@ func (m *Manager) inPassing(name string, err error) bool {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return errors.Is(err, ccloudvm.ErrNotFound)
 	}
-	if held(m.Layout.Dir(name) + lockSuffix) {
+	if state.Held(m.Layout.Dir(name) + state.LockSuffix) {
 		return true
 	}
 	_, err = os.Stat(m.Layout.Dir(name))
@@ -61,7 +62,7 @@ func (m *Manager) inPassing(name string, err error) bool {
 
 // Get describes one instance.
 func (m *Manager) Get(ctx context.Context, name string) (ccloudvm.Instance, error) {
-	r, err := m.load(name)
+	r, err := m.Layout.Load(name)
 	if err != nil {
 		return ccloudvm.Instance{}, err
 	}
@@ -69,12 +70,12 @@ func (m *Manager) Get(ctx context.Context, name string) (ccloudvm.Instance, erro
 }
 
 // describe asks QEMU for the state, unless its supervisor vouches for it.
-func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudvm.Instance {
+func (m *Manager) describe(ctx context.Context, r *state.Record, vouched bool) ccloudvm.Instance {
 	vm := r.Spec.VM
 	i := ccloudvm.Instance{
-		Name: r.Name, Workload: r.Workload, Image: r.Spec.BaseImageName, Address: r.Address, SSHPort: int(r.sshAddress().Port()),
+		Name: r.Name, Workload: r.Workload, Image: r.Spec.BaseImageName, Address: r.Address, SSHPort: int(r.SSHAddress().Port()),
 		SSHCommand: fmt.Sprintf("ssh -F %s %s", m.Layout.SSHConfig(r.Name), r.Name),
-		CPUs:       vm.CPUs, MemMiB: vm.MemMiB, DiskGiB: vm.DiskGiB, Ports: vm.Ports, Mounts: r.Shares, Networks: r.networks(), QEMUPort: vm.QEMUPort,
+		CPUs:       vm.CPUs, MemMiB: vm.MemMiB, DiskGiB: vm.DiskGiB, Ports: vm.Ports, Mounts: r.Shares, Networks: r.Attachments(), QEMUPort: vm.QEMUPort,
 		AutoPorts: vm.ForwardsAutomatically(), Created: r.Created, Phases: r.Phases, Directory: m.Layout.Dir(r.Name),
 		Arch: vm.Architecture(), Egress: vm.Egress.Or(ccloudvm.Egress{ccloudvm.EgressAny}),
 	}
@@ -84,23 +85,23 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 	if r.Copy != nil {
 		i.Remote = r.Copy.Remote
 	}
-	f := facts{record: r, beingMade: held(m.Layout.Dir(r.Name) + lockSuffix), supervised: held(m.Layout.file(r.Name, supervisorLockFile))}
-	f.run, _ = m.Layout.run(r.Name)
+	f := facts{record: r, beingMade: state.Held(m.Layout.Dir(r.Name) + state.LockSuffix), supervised: state.Held(m.Layout.File(r.Name, state.SupervisorLockFile))}
+	f.run, _ = m.Layout.Run(r.Name)
 	var process qemu.Process
-	if process, f.alive = m.process(r.Name); f.alive && process.Stopped() {
+	if process, f.alive = m.Layout.Process(r.Name); f.alive && process.Stopped() {
 		f.statusErr, f.stoppedPID = qemu.ErrUnresponsive, process.PID // without a wait, which would delay the whole list
 	} else if vouched {
 		f.status = qemu.Running
 	} else if f.alive {
 		asking, cancel := context.WithTimeout(ctx, answerLimit)
 		defer cancel()
-		if f.status, f.statusErr = m.askStatus(asking, r.Name, statusSocket); f.statusErr != nil {
+		if f.status, f.statusErr = m.askStatus(asking, r.Name, state.StatusSocket); f.statusErr != nil {
 			f.alive = process.Wait(asking) != nil // QEMU closes its sockets before it exits
 		}
 	}
-	_, f.suspended = m.Layout.suspension(r.Name)
+	_, f.suspended = m.Layout.Suspension(r.Name)
 	if f.alive && f.stoppedPID == 0 {
-		pid := m.supervisorPID(r.Name)
+		pid := m.Layout.SupervisorPID(r.Name)
 		if stat, err := pidfd.Lookup(pid); err == nil && stat.State == 'T' {
 			f.stoppedPID = pid
 		}
@@ -124,7 +125,7 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 func (m *Manager) askStatus(ctx context.Context, name, socket string) (qemu.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
-	monitor, err := qemu.Dial(ctx, m.socket(name, socket))
+	monitor, err := qemu.Dial(ctx, m.Layout.Socket(name, socket))
 	if err != nil {
 		return "", err
 	}
@@ -134,8 +135,8 @@ func (m *Manager) askStatus(ctx context.Context, name, socket string) (qemu.Stat
 
 // facts is all that is known about an instance at one moment.
 type facts struct {
-	record     *Record
-	run        Run
+	record     *state.Record
+	run        state.Run
 	beingMade  bool // a command holds the instance's lock
 	supervised bool
 	alive      bool // QEMU is
@@ -153,7 +154,7 @@ func derive(f facts) (ccloudvm.State, string) {
 	case !f.record.Complete && f.beingMade:
 		return ccloudvm.StateCreating, ""
 	case !f.record.Complete:
-		return ccloudvm.StateFailed, "its creation was interrupted: " + waysOut(f.record)
+		return ccloudvm.StateFailed, "its creation was interrupted: " + state.WaysOut(f.record)
 	case f.stoppedPID != 0 && f.statusErr != nil:
 		return ccloudvm.StateUnresponsive, fmt.Sprintf("a signal has stopped one of its processes: `kill -CONT %d` continues it, and `ccloudvm quit` cuts the power", f.stoppedPID)
 	case f.alive && f.statusErr != nil && f.suspended:
@@ -161,14 +162,14 @@ func derive(f facts) (ccloudvm.State, string) {
 	case f.alive && f.statusErr != nil:
 		return ccloudvm.StateUnresponsive, "QEMU is not responding" + f.record.Hint("`ccloudvm quit` ends it")
 	case f.alive && f.status == qemu.Off:
-		return ccloudvm.StateStopped, shutDown
+		return ccloudvm.StateStopped, state.ShutDown
 	case f.alive && f.status == qemu.InternalError:
-		return ccloudvm.StateFailed, f.record.withRemedy(internalError)
+		return ccloudvm.StateFailed, f.record.WithRemedy(state.InternalError)
 	case f.alive && (f.status == qemu.IOError || f.run.Warning != ""):
 		// on a full disk the supervisor cannot record its warning
-		return ccloudvm.StateUnresponsive, f.record.withRemedy(cmp.Or(f.run.Warning, hostDiskFull))
+		return ccloudvm.StateUnresponsive, f.record.WithRemedy(cmp.Or(f.run.Warning, state.HostDiskFull))
 	case f.alive && f.status == qemu.Panicked:
-		return ccloudvm.StateFailed, f.record.withRemedy(panicked)
+		return ccloudvm.StateFailed, f.record.WithRemedy(state.Panicked)
 	case f.alive && !f.supervised:
 		return ccloudvm.StateRunning, "its supervisor was killed: `ccloudvm start` gives it a new one"
 	case f.stoppedPID != 0:
@@ -180,7 +181,7 @@ func derive(f facts) (ccloudvm.State, string) {
 	case f.suspended:
 		return ccloudvm.StateSuspended, "run `ccloudvm resume` to continue"
 	case !f.run.Ended.IsZero():
-		return ccloudvm.StateStopped, f.record.withRemedy(f.run.How)
+		return ccloudvm.StateStopped, f.record.WithRemedy(f.run.How)
 	case f.run.Failure != "":
 		return ccloudvm.StateStopped, f.run.Failure
 	case !f.run.Started.IsZero() && !f.supervised: // a live supervisor is about to record the exit

@@ -5,26 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
-	"time"
-
-	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// firstRefusal is the [guest.Access.RefusalLimit] that does not repeat a refused login. Since
-// version 9.8, OpenSSH blocks an address for a while after a few of them.
-const firstRefusal = time.Nanosecond
-
 // login is [guest.Wait], but restores the user's key in a guest that has lost it.
-func (m *Manager) login(ctx context.Context, r *Record, access guest.Access, report Report) (*guest.Client, error) {
+func (m *Manager) login(ctx context.Context, r *state.Record, access guest.Access, report Report) (*guest.Client, error) {
 	if !r.Complete {
 		return guest.Wait(ctx, access)
 	}
 	once := access
-	once.RefusalLimit = firstRefusal
+	once.RefusalLimit = guestos.FirstRefusal
 	client, refusal := guest.Wait(ctx, once)
 	if !errors.Is(refusal, guest.ErrRefused) {
 		return client, refusal
@@ -49,30 +43,16 @@ func (m *Manager) restoreKey(ctx context.Context, access guest.Access) error {
 	if err != nil {
 		return err
 	}
-	run, _ := m.Layout.run(access.Name)
-	ctx, cancel := context.WithTimeout(ctx, run.Stretch(sshLimit))
+	run, _ := m.Layout.Run(access.Name)
+	ctx, cancel := context.WithTimeout(ctx, run.Stretch(state.SSHLimit))
 	defer cancel()
 	// The caller may be using the command monitor.
-	return m.console(ctx, access.Name, statusSocket, nil, func(shell net.Conn) error {
+	return m.console(ctx, access.Name, state.StatusSocket, nil, func(shell net.Conn) error {
 		var said guest.Tail
-		line := guest.Quote("sh", "-c", script, "key.sh", access.User, authorizedKey(access), "reload")
+		line := guest.Quote("sh", "-c", script, "key.sh", access.User, guestos.AuthorizedKey(access), "reload")
 		if err := guest.RunShell(ctx, shell, guest.Command{Script: line, Stdout: &said}); err != nil {
 			return fmt.Errorf("%w: %s", err, &said)
 		}
 		return nil
 	})
-}
-
-// protectKey runs key.sh in advance, for a guest that boots without a console.
-func (s *supervisor) protectKey(ctx context.Context, client *guest.Client) error {
-	r, _ := s.live.get()
-	access, err := s.layout.access(r)
-	if err == nil {
-		_, err = AsRoot(ctx, client, "key.sh", nil, access.User, authorizedKey(access))
-	}
-	return err
-}
-
-func authorizedKey(access guest.Access) string {
-	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(access.Key.PublicKey())))
 }

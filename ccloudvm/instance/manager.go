@@ -9,15 +9,17 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
 // Manager manages the instances of one user. It has no state of its own: any number of them, in any
 // number of processes, may work on one Layout.
 type Manager struct {
-	Layout    Layout
+	Layout    state.Layout
 	Workloads workload.Finder
 	Caller    Caller
 	Images    Images
@@ -106,4 +108,5 @@ func (r Report) task(name string, work func() error) error {
 	return nil
 }
 
-var hostError, guestError, timeoutError = ccloudvm.HostError, ccloudvm.GuestError, ccloudvm.TimeoutError
+// Disks returns the store of the instances' disks.
+func (m *Manager) Disks() disks.Store { return disks.Store{Layout: m.Layout, Images: m.Images} }

@@ -1,8 +1,5 @@
 package instance
 
-//test:race release
-//test:tier push
-
 import (
 	"context"
 	"fmt"
@@ -21,6 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -34,7 +33,7 @@ var self, gone, eventually = vmtest.Self, vmtest.Gone, require.Eventually
 func TestMain(m *testing.M) {
 	if words := strings.Fields(os.Getenv(superviseVariable)); len(words) > 0 {
 		id := strings.Join(words[2:], "")
-		if err := Supervise(context.Background(), Layout{State: words[0]}, qemu.Prober{}, words[1], id, slog.New(slog.NewTextHandler(os.Stderr, nil))); err != nil {
+		if err := supervisor.Run(context.Background(), state.Layout{State: words[0]}, qemu.Prober{}, words[1], id, slog.New(slog.NewTextHandler(os.Stderr, nil))); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -43,12 +42,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func newManager(state string) *Manager {
+func newManager(dir string) *Manager {
 	return &Manager{
-		Layout:    Layout{State: state, Cache: filepath.Join(state, "cache")},
-		Caller:    Caller{User: "me", UID: 1000, GID: 1000, Home: state, Getenv: func(string) string { return "" }, WorkDir: state, Program: state},
-		Images:    vmtest.EmptyDisks{Dir: state},
-		Supervise: func(name, id string) *exec.Cmd { return self(superviseVariable, state+" "+name+" "+id) },
+		Layout:    state.Layout{State: dir, Cache: filepath.Join(dir, "cache")},
+		Caller:    Caller{User: "me", UID: 1000, GID: 1000, Home: dir, Getenv: func(string) string { return "" }, WorkDir: dir, Program: dir},
+		Images:    vmtest.EmptyDisks{Dir: dir},
+		Supervise: func(name, id string) *exec.Cmd { return self(superviseVariable, dir+" "+name+" "+id) },
 		Log:       slog.New(slog.DiscardHandler),
 	}
 }
@@ -60,7 +59,7 @@ func testManager(t *testing.T) *Manager {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
-		names, _ := m.Names()
+		names, _ := m.Layout.Names()
 		for _, name := range names {
 			if err := m.Delete(ctx, name); err != nil {
 				t.Errorf("delete %s: %v", name, err)
@@ -73,7 +72,7 @@ func testManager(t *testing.T) *Manager {
 // nothingLeft checks that no file, socket or process of the instance remains.
 func nothingLeft(t *testing.T, m *Manager, name string, pids ...int) {
 	t.Helper()
-	entries, err := os.ReadDir(filepath.Join(m.Layout.State, instancesDir))
+	entries, err := os.ReadDir(filepath.Join(m.Layout.State, state.InstancesDir))
 	require.NoError(t, err)
 	for _, e := range entries {
 		t.Errorf("%s is left", e.Name())
@@ -94,12 +93,12 @@ func nothingLeft(t *testing.T, m *Manager, name string, pids ...int) {
 func running(t *testing.T, m *Manager, name string) (qemuPID, supervisorPID int) {
 	t.Helper()
 	eventually(t, name+" runs", func() bool {
-		p, ok := m.process(name)
-		run, err := m.Layout.run(name)
+		p, ok := m.Layout.Process(name)
+		run, err := m.Layout.Run(name)
 		qemuPID = p.PID
 		return ok && err == nil && !run.Started.IsZero()
 	})
-	b, err := os.ReadFile(m.Layout.file(name, supervisorLockFile))
+	b, err := os.ReadFile(m.Layout.File(name, state.SupervisorLockFile))
 	require.NoError(t, err)
 	supervisorPID, err = strconv.Atoi(regexp.MustCompile(`[0-9]+`).FindString(string(b)))
 	require.NoError(t, err)
@@ -122,7 +121,7 @@ func emptyGuest(t *testing.T, m *Manager, name string) (qemuPID, supervisorPID i
 	base, err := m.Images.Ensure(t.Context(), image.Request{}, nil)
 	require.NoError(t, err)
 	vm := ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}
-	d, err := m.Reserve(t.Context(), &Record{Name: name, User: "me", Image: base, Accelerator: "tcg", Complete: true, Spec: ccloudvm.Spec{VM: vm}})
+	d, err := m.Reserve(t.Context(), &state.Record{Name: name, User: "me", Image: base, Accelerator: "tcg", Complete: true, Spec: ccloudvm.Spec{VM: vm}})
 	require.NoError(t, err)
 	defer d.Close()
 	require.NoError(t, d.MakeDisk(t.Context()))

@@ -12,26 +12,17 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 )
-
-// sharePorts is how many directories can be hot-plugged into a running machine. Each port slows the
-// boot down.
-const sharePorts = 4
-
-func deviceOf(s ccloudvm.Share) qemu.Share {
-	device := qemu.Share{Tag: s.Tag, Path: s.Path, Security: s.SecurityModel, ReadOnly: s.ReadOnly}
-	if isVirtiofs(s) {
-		device.VirtiofsFD = firstExtraFD // startMachine sets the real number
-	}
-	return device
-}
 
 // sortShares returns the wanted shares that a machine was started with, and those that can be
 // hot-plugged. The others have to wait for the next start.
 func sortShares(wanted, started []ccloudvm.Share, plugsVirtiofs bool) (there, late []ccloudvm.Share) {
 	if plugsVirtiofs { // the devices that it started with may have been unplugged
-		started = slices.DeleteFunc(slices.Clone(started), isVirtiofs)
+		started = slices.DeleteFunc(slices.Clone(started), state.IsVirtiofs)
 	}
 	for _, s := range wanted {
 		at := slices.IndexFunc(started, func(had ccloudvm.Share) bool { return had.Tag == s.Tag })
@@ -39,9 +30,9 @@ func sortShares(wanted, started []ccloudvm.Share, plugsVirtiofs bool) (there, la
 		case s.Backend == ccloudvm.BackendSync:
 			there = append(there, s)
 		case at < 0 && s.Backend == ccloudvm.Backend9P && cmp.Or(s.SecurityModel, "none") == "none",
-			at < 0 && isVirtiofs(s) && plugsVirtiofs:
+			at < 0 && state.IsVirtiofs(s) && plugsVirtiofs:
 			late = append(late, s)
-		case at >= 0 && deviceOf(started[at]) == deviceOf(s):
+		case at >= 0 && supervisor.DeviceOf(started[at]) == supervisor.DeviceOf(s):
 			there = append(there, s)
 		}
 	}
@@ -49,33 +40,33 @@ func sortShares(wanted, started []ccloudvm.Share, plugsVirtiofs bool) (there, la
 }
 
 // sortShares sorts a record's shares for its running machine.
-func (l Layout) sortShares(r *Record) (there, late []ccloudvm.Share) {
-	run, _ := l.run(r.Name) // without run.json, all count as there
-	return sortShares(r.Shares, l.asStarted(r).Shares, run.PlugsVirtiofs)
+func (m *Manager) sortShares(r *state.Record) (there, late []ccloudvm.Share) {
+	run, _ := m.Layout.Run(r.Name) // without run.json, all count as there
+	return sortShares(r.Shares, m.Layout.AsStarted(r).Shares, run.PlugsVirtiofs)
 }
 
 // plug hot-plugs the devices for the record's shares, and unplugs those of removed shares. It
 // returns the shares that the guest can mount now.
-func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([]ccloudvm.Share, error) {
-	there, late := m.Layout.sortShares(r)
+func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *state.Record) ([]ccloudvm.Share, error) {
+	there, late := m.sortShares(r)
 	var devices []qemu.Share
 	for _, s := range late {
-		devices = append(devices, deviceOf(s))
+		devices = append(devices, supervisor.DeviceOf(s))
 	}
-	if err := monitor.RemoveShares(ctx, devices, destroyLimit); err != nil {
-		return nil, guestError(err, "%s does not release the device of a mount; `ccloudvm restart %[1]s` removes it", r.Name)
+	if err := monitor.RemoveShares(ctx, devices, state.DestroyLimit); err != nil {
+		return nil, ccloudvm.GuestError(err, "%s does not release the device of a mount; `ccloudvm restart %[1]s` removes it", r.Name)
 	}
 	for _, s := range late {
 		var err error
-		if isVirtiofs(s) {
-			err = m.Layout.plugVirtiofs(ctx, monitor, r.Name, deviceOf(s))
+		if state.IsVirtiofs(s) {
+			err = supervisor.PlugVirtiofs(ctx, m.Layout, monitor, r.Name, supervisor.DeviceOf(s))
 		} else {
-			err = monitor.AddShare(ctx, filepath.Dir(m.socket(r.Name, commandSocket)), deviceOf(s))
+			err = monitor.AddShare(ctx, filepath.Dir(m.Layout.Socket(r.Name, state.CommandSocket)), supervisor.DeviceOf(s))
 		}
 		if err == nil {
 			there = append(there, s)
 		} else if !errors.Is(err, qemu.ErrNoPort) {
-			return nil, hostError("cannot share "+s.Path, err)
+			return nil, ccloudvm.HostError("cannot share "+s.Path, err)
 		}
 	}
 	return there, nil
@@ -83,15 +74,15 @@ func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([
 
 // share mounts the shares that the guest lacks: those added after its set-up, and all of them if
 // its workload mounts none.
-func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, report Report) error {
-	if err := r.checkProjectPaths(); err != nil {
+func (m *Manager) share(ctx context.Context, client *guest.Client, r *state.Record, report Report) error {
+	if err := r.CheckProjectPaths(); err != nil {
 		return err
 	}
-	shares, late := m.Layout.sortShares(r)
+	shares, late := m.sortShares(r)
 	if len(late) > 0 {
-		monitor, err := qemu.Dial(ctx, m.socket(r.Name, commandSocket))
+		monitor, err := qemu.Dial(ctx, m.Layout.Socket(r.Name, state.CommandSocket))
 		if err != nil {
-			return hostError("QEMU is not responding", err)
+			return ccloudvm.HostError("QEMU is not responding", err)
 		}
 		defer monitor.Close()
 		if shares, err = m.plug(ctx, monitor, r); err != nil {
@@ -101,29 +92,26 @@ func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, re
 	chosen := r.Shares
 	err := mount(ctx, client, r, shares, report)
 	if !slices.Equal(chosen, r.Shares) {
-		err = errors.Join(err, m.save(r))
+		err = errors.Join(err, m.Layout.Save(r))
 	}
-	if err != nil || !r.Complete || !r.hasBinds() {
+	if err != nil || !r.Complete || !r.HasBinds() {
 		return err
 	}
-	return SetBinds(ctx, client, r.User, r.Project.Binds)
+	return guestos.SetBinds(ctx, client, r.User, r.Project.Binds)
 }
-
-// inFstab escapes a path as fstab(5) and /proc/mounts do.
-func inFstab(path string) string { return strings.NewReplacer(" ", `\040`, `\`, `\134`).Replace(path) }
 
 // mount mounts shares in the guest, or copies them into it. New 9p shares become copies if the
 // guest's kernel has no 9p; the caller must then save the record.
-func mount(ctx context.Context, client *guest.Client, r *Record, shares []ccloudvm.Share, report Report) error {
+func mount(ctx context.Context, client *guest.Client, r *state.Record, shares []ccloudvm.Share, report Report) error {
 	mounted, _ := templateMounts(shares)
 	var words []string
 	for _, s := range mounted {
-		words = append(words, s.Tag, s.InGuest(), inFstab(s.InGuest()), s.Options)
+		words = append(words, s.Tag, s.InGuest(), guestos.InFstab(s.InGuest()), s.Options)
 	}
 	if len(words) > 0 {
-		unsupported, err := AsRoot(ctx, client, "mount.sh", nil, words...)
+		unsupported, err := guestos.AsRoot(ctx, client, "mount.sh", nil, words...)
 		if err != nil {
-			return guestError(err, "cannot mount a host directory in the guest: %v", err)
+			return ccloudvm.GuestError(err, "cannot mount a host directory in the guest: %v", err)
 		}
 		tags := strings.Fields(unsupported)
 		if copies := withCopies(shares, tags); !slices.Equal(copies, shares) {
@@ -136,11 +124,11 @@ func mount(ctx context.Context, client *guest.Client, r *Record, shares []ccloud
 		report.say(PhaseNote, "copying %s into the guest", s.Path)
 		prepare := guest.Command{Argv: []string{"sh", "-c", `mkdir -p "$1" 2>/dev/null || sudo mkdir -p "$1" && sudo chown "$2" "$1"`, "sh", s.InGuest(), r.User}}
 		if err := client.Run(ctx, prepare); err != nil {
-			return guestError(err, "cannot create %s in the guest: %v", s.InGuest(), err)
+			return ccloudvm.GuestError(err, "cannot create %s in the guest: %v", s.InGuest(), err)
 		}
 		whole := guest.CopyOptions{Recursive: true, KeepNewer: true, Name: path.Base(s.InGuest())}
 		if err := client.Upload(ctx, s.Path, path.Dir(s.InGuest()), whole); err != nil {
-			return guestError(err, "cannot copy %s into the guest: %v", s.Path, err)
+			return ccloudvm.GuestError(err, "cannot copy %s into the guest: %v", s.Path, err)
 		}
 	}
 	return nil
@@ -148,17 +136,17 @@ func mount(ctx context.Context, client *guest.Client, r *Record, shares []ccloud
 
 // remount changes a running guest's mounts from had to those of its record. It returns
 // false if some have to wait for the next start.
-func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record, had []ccloudvm.Share) (all bool, err error) {
+func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *state.Record, had []ccloudvm.Share) (all bool, err error) {
 	if slices.Equal(had, r.Shares) {
 		return true, nil
 	}
-	run, _ := m.Layout.run(r.Name) // without run.json, the time limit for KVM applies
-	client, err := m.dial(ctx, r, max(destroyLimit, run.Stretch(sshLimit)))
+	run, _ := m.Layout.Run(r.Name) // without run.json, the time limit for KVM applies
+	client, err := m.dial(ctx, r, max(state.DestroyLimit, run.Stretch(state.SSHLimit)))
 	if err != nil {
 		return false, err
 	}
 	defer client.Close()
-	if err := unmount(ctx, client, except(had, r.Shares)); err != nil {
+	if err := guestos.Unmount(ctx, client, except(had, r.Shares)); err != nil {
 		return false, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf("%s cannot unmount the directory; stop the programs that use it: %v", r.Name, err)}
 	}
 	shares, err := m.plug(ctx, monitor, r)
@@ -170,25 +158,9 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record,
 	return len(shares) == len(r.Shares), mount(ctx, client, r, due, m.Waiting)
 }
 
-// unmount unmounts shares in the guest, and removes them from its fstab.
-func unmount(ctx context.Context, client *guest.Client, shares []ccloudvm.Share) error {
-	if len(shares) == 0 {
-		return nil
-	}
-	var paths, listed []string
-	for _, s := range shares {
-		paths, listed = append(paths, s.InGuest()), append(listed, inFstab(s.InGuest()))
-	}
-	_, err := AsRoot(ctx, client, "unshare.sh", nil, paths...)
-	if err == nil {
-		_, err = AsRoot(ctx, client, "unmount.sh", nil, listed...)
-	}
-	return err
-}
-
 // unshare unmounts all shares in the guest until the next start: QEMU cannot save the RAM of a
 // guest that has one mounted.
-func (m *Manager) unshare(ctx context.Context, r *Record) error {
+func (m *Manager) unshare(ctx context.Context, r *state.Record) error {
 	mounted, _ := templateMounts(r.Shares)
 	var paths []string
 	for _, s := range mounted {
@@ -197,17 +169,17 @@ func (m *Manager) unshare(ctx context.Context, r *Record) error {
 	if len(paths) == 0 {
 		return nil
 	}
-	run, _ := m.Layout.run(r.Name) // without run.json, the time limit for KVM applies
-	client, err := m.dial(ctx, r, max(destroyLimit, run.Stretch(sshLimit)))
+	run, _ := m.Layout.Run(r.Name) // without run.json, the time limit for KVM applies
+	client, err := m.dial(ctx, r, max(state.DestroyLimit, run.Stretch(state.SSHLimit)))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	if r.Complete && r.hasBinds() {
-		err = SetBinds(ctx, client, r.User, nil)
+	if r.Complete && r.HasBinds() {
+		err = guestos.SetBinds(ctx, client, r.User, nil)
 	}
 	if err == nil {
-		_, err = AsRoot(ctx, client, "unshare.sh", nil, paths...)
+		_, err = guestos.AsRoot(ctx, client, "unshare.sh", nil, paths...)
 	}
 	if err != nil {
 		return errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf(

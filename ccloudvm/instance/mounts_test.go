@@ -1,14 +1,12 @@
 package instance
 
 import (
-	"errors"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -47,16 +45,13 @@ func TestSortShares(t *testing.T) {
 
 func TestVirtiofsFallsBackTo9P(t *testing.T) {
 	require.Command(t, "python3", arch.Host().QEMU)
-	if maxOpenFiles() < minOpenFiles {
-		t.Skip("`ulimit -Hn` is too low for virtiofs")
-	}
 	m, dir := &Manager{}, t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	const (
 		works  = `exec python3 -c 'import socket; c, _ = socket.socket(fileno=3).accept(); c.send(c.recv(12) + bytes(8))'`
 		broken = `echo '[ERROR virtiofsd] no sandbox' >&2; exit 1`
 	)
-	r := &Record{Spec: ccloudvm.Spec{VM: ccloudvm.VM{Mounts: []ccloudvm.Mount{{Tag: "src", Path: dir, Virtiofs: true}}}}}
+	r := &state.Record{Spec: ccloudvm.Spec{VM: ccloudvm.VM{Mounts: []ccloudvm.Mount{{Tag: "src", Path: dir, Virtiofs: true}}}}}
 	choose := func() { m.ChooseShares(t.Context(), r) }
 	boot := func() { m.reviseShares(t.Context(), r, false) }
 	resume := func() { m.reviseShares(t.Context(), r, true) }
@@ -73,62 +68,11 @@ func TestVirtiofsFallsBackTo9P(t *testing.T) {
 	} {
 		script := "#!/bin/sh\n[ $1 != --help ] || exec echo --translate-uid --readonly\n" + step.daemon
 		require.NoError(t, os.WriteFile(dir+"/virtiofsd", []byte(script), 0o755))
-		step.do()
-		if s := r.Shares[0]; s.Backend != step.want || !isVirtiofs(s) && !strings.HasSuffix(s.Why, "does not start: no sandbox") {
-			t.Errorf("%s: %s (%s), want %s", step.name, s.Backend, s.Why, step.want)
+		if step.do(); strings.Contains(r.Shares[0].Why, "ulimit") {
+			t.Skip("`ulimit -Hn` is too low for virtiofs")
 		}
-	}
-}
-
-func TestOldVirtiofsdServesOnlyWritableMounts(t *testing.T) {
-	dir := t.TempDir()
-	t.Setenv("PATH", dir)
-	require.NoError(t, os.WriteFile(dir+"/virtiofsd", []byte("#!/bin/sh\necho --shared-dir --uid-map"), 0o755))
-	if _, recent := findVirtiofsd(t.Context()); recent {
-		require.NotApplicable(t, "this machine has a recent virtiofsd")
-	}
-	d, err := newVirtiofsd(t.Context(), qemu.Share{Path: dir})
-	if err != nil || strings.Contains(d.cmd.String(), "--translate") || d.squash != (os.Geteuid() != 0) {
-		t.Errorf("a writable mount: %+v, %v", d, err)
-	}
-	if _, err := newVirtiofsd(t.Context(), qemu.Share{Path: dir, ReadOnly: true}); err == nil {
-		t.Error("a read-only mount would be writable")
-	}
-}
-
-func TestSquashedOwners(t *testing.T) {
-	require.Command(t, "python3")
-	const script = `import os
-ids = lambda: (os.getresuid(), os.getresgid(), os.getgroups(), os.stat(".")[4:6])
-before = ids()
-os.setgroups([4321]); os.setresgid(-1, 4321, -1); os.setresuid(-1, 4321, -1)
-os.chown(".", 4321, 4321, dir_fd=os.open(".", os.O_PATH))
-assert ids() == before`
-	cmd := exec.CommandContext(t.Context(), "python3", "-c", script)
-	cmd.Dir = t.TempDir()
-	if out, err := withOwnersSquashed(cmd.CombinedOutput); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
-	if os.Chown(cmd.Dir+"/missing", 4321, 4321) == nil {
-		t.Error("the filter applies to the caller")
-	}
-}
-
-func TestPlaceMounts(t *testing.T) {
-	for mount, want := range map[ccloudvm.Mount]string{
-		{Path: "/home/me"}:                    "/home/me/Home",
-		{Path: "/home/me/src"}:                "/home/me/src",
-		{Path: "/etc", GuestPath: "/mnt/etc"}: "/mnt/etc",
-		{Path: "/src", GuestPath: "~/work"}:   "/home/me/work",
-		{Path: "/src", GuestPath: "~"}:        "",
-		{Path: "/etc"}:                        "",
-		{Path: "/home"}:                       "",
-		{Path: "/home/me/.ssh"}:               "",
-		{Path: "/src", GuestPath: "/home/me"}: "",
-	} {
-		placed, err := placeMounts([]ccloudvm.Mount{mount}, "me")
-		if want == "" && !errors.Is(err, ccloudvm.ErrInvalid) || want != "" && (err != nil || placed[0].InGuest() != want) {
-			t.Errorf("%+v: %+v, %v; want it at %q", mount, placed, err, want)
+		if s := r.Shares[0]; s.Backend != step.want || !state.IsVirtiofs(s) && !strings.HasSuffix(s.Why, "does not start: no sandbox") {
+			t.Errorf("%s: %s (%s), want %s", step.name, s.Backend, s.Why, step.want)
 		}
 	}
 }

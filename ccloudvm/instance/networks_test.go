@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -21,27 +22,27 @@ import (
 // TestNetworkAddresses: whoever is in a network has an address of its own there, and keeps it.
 func TestNetworkAddresses(t *testing.T) {
 	m := newManager(t.TempDir())
-	record := func(name string, networks ...string) *Record {
+	record := func(name string, networks ...string) *state.Record {
 		t.Helper()
-		names, err := m.Names()
+		names, err := m.Layout.Names()
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &Record{Name: name, Spec: ccloudvm.Spec{VM: ccloudvm.VM{Networks: networks}}}
-		if err := errors.Join(m.attach(r, names), os.MkdirAll(m.Layout.Dir(name), 0o700), m.save(r)); err != nil {
+		r := &state.Record{Name: name, Spec: ccloudvm.Spec{VM: ccloudvm.VM{Networks: networks}}}
+		if err := errors.Join(m.attach(r, names), os.MkdirAll(m.Layout.Dir(name), 0o700), m.Layout.Save(r)); err != nil {
 			t.Fatal(err)
 		}
 		return r
 	}
 	a, b := record("a", "lab"), record("B", "lab", "storage")
 	a.Spec.VM.Networks = nil // its address is kept for it
-	if err := m.save(a); err != nil {
+	if err := m.Layout.Save(a); err != nil {
 		t.Fatal(err)
 	}
 	c := record("c", "storage", "lab")
 	got := map[string]string{}
-	for _, r := range []*Record{a, b, c} {
-		for _, n := range r.networks() {
+	for _, r := range []*state.Record{a, b, c} {
+		for _, n := range r.Attachments() {
 			got[r.Name+" "+n.Name] = fmt.Sprint(n.Address, " ", n.IPv6, " ", n.MAC)
 		}
 	}
@@ -53,14 +54,14 @@ func TestNetworkAddresses(t *testing.T) {
 		t.Errorf("addresses (-want +got):\n%s", diff)
 	}
 	for name, want := range map[string]int{"b": 2, "a": 0, "d": 0} {
-		if found := m.Layout.inNetwork("lab", name); len(found) != want {
+		if found := m.Layout.Addresses("lab", name); len(found) != want {
 			t.Errorf("%s in lab: %v, want %d addresses", name, found, want)
 		}
 	}
 
 	full := map[netip.Addr]bool{}
 	for host := range 256 {
-		full[networkAddress(1, host)] = true
+		full[state.NetworkAddress(1, host)] = true
 	}
 	if _, err := freeAddress("lab", map[string]byte{"lab": 1}, full); !errors.Is(err, ccloudvm.ErrHost) {
 		t.Errorf("a full network: %v", err)
@@ -84,7 +85,7 @@ func TestNetworksOfStoppedInstances(t *testing.T) {
 	}
 	edit := func(networks ...string) {
 		t.Helper()
-		if _, err := m.Edit(t.Context(), "web", Overrides{Networks: networks}, Removal{}); err != nil {
+		if _, err := m.Edit(t.Context(), "web", state.Overrides{Networks: networks}, Removal{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -95,7 +96,7 @@ func TestNetworksOfStoppedInstances(t *testing.T) {
 	if got := append(in("web"), in("other")...); !cmp.Equal(got, []string{"lab 10.213.1.2", "storage 10.213.2.2", "lab 10.213.1.3", "storage 10.213.2.3"}) {
 		t.Errorf("an instance and its clone: %q", got)
 	}
-	r, err := m.load("other")
+	r, err := m.Layout.Load("other")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +116,7 @@ func TestNetworksOfStoppedInstances(t *testing.T) {
 		networks []string // of the clone, which is the only one
 		want     []string
 	}{{[]string{"lab"}, []string{"storage"}}, {[]string{workload.NoNetwork}, []string{"lab"}}, {[]string{workload.NoNetwork}, nil}} {
-		if _, err := m.Edit(t.Context(), "other", Overrides{Networks: test.networks}, Removal{}); err != nil {
+		if _, err := m.Edit(t.Context(), "other", state.Overrides{Networks: test.networks}, Removal{}); err != nil {
 			t.Fatal(err)
 		}
 		for _, dryRun := range []bool{true, false} {
@@ -125,7 +126,7 @@ func TestNetworksOfStoppedInstances(t *testing.T) {
 		}
 	}
 	for _, wrong := range [][]string{{"Lab"}, {"lab", "lab"}, {"lab", workload.NoNetwork}, strings.Fields("a b c d e f g h i")} {
-		if _, err := m.Edit(t.Context(), "web", Overrides{Networks: wrong}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || !strings.Contains(err.Error(), "--network") {
+		if _, err := m.Edit(t.Context(), "web", state.Overrides{Networks: wrong}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || !strings.Contains(err.Error(), "--network") {
 			t.Errorf("networks %q: %v", wrong, err)
 		}
 	}
@@ -138,13 +139,13 @@ func TestDevelopmentVMNetwork(t *testing.T) {
 	m := testManager(t)
 	tinyGuest(t, m, "one", "lab")
 	tinyGuest(t, m, "two")
-	if _, err := m.Edit(t.Context(), "two", Overrides{Networks: []string{"lab"}}, Removal{}); err != nil {
+	if _, err := m.Edit(t.Context(), "two", state.Overrides{Networks: []string{"lab"}}, Removal{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m.Stop(t.Context(), "two", time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Start(t.Context(), "two", Overrides{}, nil); err != nil {
+	if _, err := m.Start(t.Context(), "two", state.Overrides{}, nil); err != nil {
 		t.Fatal(err)
 	}
 	const reach = "until ping -c 1 -W 5 %s > /dev/null; do sleep 0.1; done"

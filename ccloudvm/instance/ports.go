@@ -5,32 +5,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // Ports reports the static and automatic forwards of an instance.
 func (m *Manager) Ports(ctx context.Context, name string) (forward.Report, error) {
-	r, err := m.load(name)
+	r, err := m.Layout.Load(name)
 	if err != nil {
 		return forward.Report{}, err
 	}
-	static := forwards(r.Address, r.Spec.VM.Ports)
-	if _, running := m.process(name); !running {
+	static := state.Forwards(r.Address, r.Spec.VM.Ports)
+	if _, running := m.Layout.Process(name); !running {
 		return forward.Describe(static, func(qemu.Forward) string { return name + " is not running" }), nil
 	}
-	report, err := forward.List(ctx, m.socket(name, portsSocket))
+	report, err := forward.List(ctx, m.Layout.Socket(name, state.PortsSocket))
 	if !errors.Is(err, forward.ErrNoForwarder) {
 		return report, forwarderError(name, err)
 	}
 	problem := fmt.Sprintf("its supervisor was killed; run `ccloudvm start %s`", name)
-	if held(m.Layout.file(name, supervisorLockFile)) {
+	if state.Held(m.Layout.File(name, state.SupervisorLockFile)) {
 		problem = fmt.Sprintf("its supervisor forwards no ports, as in older versions; run `ccloudvm restart %s`", name)
 	}
 	report = forward.Describe(static, func(f qemu.Forward) string {
@@ -45,7 +43,7 @@ func (m *Manager) Ports(ctx context.Context, name string) (forward.Report, error
 
 // OnLocalhost is [forward.OnLocalhost] for an instance.
 func (m *Manager) OnLocalhost(ctx context.Context, name string, wanted forward.Localhost) (got forward.Localhost, release func(), err error) {
-	got, release, err = forward.OnLocalhost(ctx, m.socket(name, portsSocket), wanted)
+	got, release, err = forward.OnLocalhost(ctx, m.Layout.Socket(name, state.PortsSocket), wanted)
 	return got, release, forwarderError(name, err)
 }
 
@@ -61,19 +59,19 @@ type portChange struct{ opened, closed []qemu.Forward }
 
 // preparePorts checks that the new ports of r can be bound. It keeps the supervisor off the ports
 // that change until release is called, which also makes it apply the record as saved by then.
-func (m *Manager) preparePorts(ctx context.Context, r *Record, before ccloudvm.VM) (change portChange, release func(), err error) {
+func (m *Manager) preparePorts(ctx context.Context, r *state.Record, before ccloudvm.VM) (change portChange, release func(), err error) {
 	after := r.Spec.VM
 	opened, closed := except(after.Ports, before.Ports), except(before.Ports, after.Ports)
-	change = portChange{forwards(r.Address, opened), forwards(r.Address, closed)}
+	change = portChange{state.Forwards(r.Address, opened), state.Forwards(r.Address, closed)}
 	if len(opened)+len(closed) == 0 && before.ForwardsAutomatically() == after.ForwardsAutomatically() {
 		return change, func() {}, nil
 	}
-	if release, err = forward.Hold(ctx, m.socket(r.Name, portsSocket), slices.Concat(change.opened, change.closed)); err != nil {
+	if release, err = forward.Hold(ctx, m.Layout.Socket(r.Name, state.PortsSocket), slices.Concat(change.opened, change.closed)); err != nil {
 		return change, nil, forwarderError(r.Name, err)
 	}
 	// QEMU may still have a port that only moves to another address.
 	opened = slices.DeleteFunc(opened, func(p ccloudvm.Port) bool {
-		return slices.ContainsFunc(closed, func(old ccloudvm.Port) bool { return sameHostPort(old, p) })
+		return slices.ContainsFunc(closed, func(old ccloudvm.Port) bool { return state.SameHostPort(old, p) })
 	})
 	if err := checkAddress(r.Address, opened); err != nil {
 		release()
@@ -108,18 +106,16 @@ func (c portChange) apply(ctx context.Context, monitor *qemu.Monitor) (err error
 	return nil
 }
 
-func sameHostPort(a, b ccloudvm.Port) bool { return a.Host == b.Host && a.Protocol == b.Protocol }
-
 // closePorts removes static forwards from a record by host port and protocol. Among several, it
 // prefers the one with the given address.
-func closePorts(r *Record, closed []ccloudvm.Port) error {
+func closePorts(r *state.Record, closed []ccloudvm.Port) error {
 	ports := slices.Clone(r.Spec.VM.Ports)
 	for _, c := range closed {
 		at := slices.IndexFunc(ports, func(p ccloudvm.Port) bool {
-			return sameHostPort(p, c) && where(r.Address, p) == where(r.Address, c)
+			return state.SameHostPort(p, c) && state.Where(r.Address, p) == state.Where(r.Address, c)
 		})
 		if at < 0 {
-			at = slices.IndexFunc(ports, func(p ccloudvm.Port) bool { return sameHostPort(p, c) })
+			at = slices.IndexFunc(ports, func(p ccloudvm.Port) bool { return state.SameHostPort(p, c) })
 		}
 		if at < 0 {
 			return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf(
@@ -132,48 +128,4 @@ func closePorts(r *Record, closed []ccloudvm.Port) error {
 	}
 	r.Spec.VM.Ports = ports
 	return nil
-}
-
-// newForwarder returns the forwarder of the supervisor's machine.
-func (s *supervisor) newForwarder(monitor *qemu.Monitor) (*forward.Forwarder, error) {
-	return forward.New(monitor, func() (forward.Config, error) {
-		var r Record // not s.live, which may lag behind the edit that has just ended
-		err := readJSON(s.layout.file(s.record.Name, recordFile), &r)
-		return forward.Config{
-			Localhost:  cmp.Or(r.Project, &Project{}).Localhost,
-			Name:       s.record.Name,
-			Address:    r.Address,
-			Static:     forwards(r.Address, r.Spec.VM.Ports),
-			Auto:       r.Spec.VM.ForwardsAutomatically(),
-			Restricted: r.Spec.VM.Egress.Restricted(),
-		}, err
-	})
-}
-
-// forwardPorts is the service of the forwarder.
-func (s *supervisor) forwardPorts(ctx context.Context, client *guest.Client) error {
-	if s.ports == nil {
-		return nil
-	}
-	return s.ports.Serve(ctx, client)
-}
-
-// controlPorts answers commands about ports until ctx ends. It also follows the record, because an
-// edit may have begun before the control socket existed.
-func (s *supervisor) controlPorts(ctx context.Context) {
-	var group sync.WaitGroup
-	defer group.Wait()
-	group.Go(func() {
-		if err := s.ports.Run(ctx, filepath.Join(s.sockets, portsSocket)); err != nil {
-			s.log.Error("cannot listen on the port forwarder's control socket", "err", err)
-		}
-	})
-	for ctx.Err() == nil {
-		_, changed := s.live.get()
-		s.ports.Reload()
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		}
-	}
 }

@@ -9,18 +9,15 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/internal/arch"
-	"github.com/ciaocloud/ciao/internal/diskspace"
 	"github.com/ciaocloud/ciao/internal/hostmemory"
 )
 
-// minFreeMiB is the free disk space that a start needs. With less, QEMU would pause the guest in
-// the middle of its set-up.
-const minFreeMiB = 1024
-
 // Check refuses a machine that cannot run on this host.
 func (m *Manager) Check(vm ccloudvm.VM) error {
-	return errors.Join(checkDrives(vm.Drives), checkMounts(vm.Mounts), m.checkHost(vm))
+	return errors.Join(supervisor.CheckDrives(vm.Drives), checkMounts(vm.Mounts), m.checkHost(vm))
 }
 
 // checkHost rejects a machine that this host lacks the programs, memory or disk space for.
@@ -36,13 +33,13 @@ func (m *Manager) checkHost(vm ccloudvm.VM) error {
 		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
 			"the machine needs %d MiB of memory and this host has %d MiB free (of %d): use a smaller --mem or vm.mem_mib, or stop other instances", vm.MemMiB, available, total)}
 	}
-	if err := m.Layout.prepare(); err != nil {
-		return hostError("cannot create the state directory", err)
+	if err := m.Layout.Prepare(); err != nil {
+		return ccloudvm.HostError("cannot create the state directory", err)
 	}
 	for _, dir := range []string{m.Layout.State} {
-		if free, err := freeMiB(dir); err == nil && free < minFreeMiB {
+		if free, err := state.FreeMiB(dir); err == nil && free < state.MinFreeMiB {
 			return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
-				"the disk with %s has only %d MiB free and a machine needs %d: free some space, for example with `ccloudvm delete`", dir, free, minFreeMiB)}
+				"the disk with %s has only %d MiB free and a machine needs %d: free some space, for example with `ccloudvm delete`", dir, free, state.MinFreeMiB)}
 		}
 	}
 	for _, p := range vm.Ports {
@@ -51,11 +48,6 @@ func (m *Manager) checkHost(vm ccloudvm.VM) error {
 		}
 	}
 	return nil
-}
-
-func freeMiB(dir string) (int, error) {
-	space, err := diskspace.Of(dir)
-	return int(space.Free >> 20), err
 }
 
 // unprivilegedPorts is the first port that anybody may bind (ip-sysctl:
@@ -70,12 +62,4 @@ func unprivilegedPorts() int {
 		return 1024
 	}
 	return n
-}
-
-// FreeMiB is the free disk space where instances are made, or will be.
-func (l Layout) FreeMiB() (int, error) {
-	if err := l.prepare(); err != nil {
-		return 0, err
-	}
-	return freeMiB(l.State)
 }

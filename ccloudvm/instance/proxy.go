@@ -18,6 +18,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -58,7 +59,7 @@ type proxyNote struct {
 
 // setUpNote returns the caller's settings for a guest. It has nothing that belongs to one instance,
 // because it may become part of a layer.
-func (m *Manager) setUpNote(r *Record, added Authorities) (proxyNote, error) {
+func (m *Manager) setUpNote(r *state.Record, added Authorities) (proxyNote, error) {
 	p, err := workload.GuestProxy(r.Spec.VM, m.Caller.Getenv)
 	note := proxyNote{Proxy: p, Authorities: added.PEM, Mirrors: map[string]string{}}
 	maps.Copy(note.Mirrors, m.Caller.Mirrors(r.Spec))
@@ -69,9 +70,9 @@ func (m *Manager) setUpNote(r *Record, added Authorities) (proxyNote, error) {
 }
 
 // note adds the instance's CA and the placeholders of its secrets to setUpNote.
-func (m *Manager) note(r *Record, added Authorities) (proxyNote, error) {
+func (m *Manager) note(r *state.Record, added Authorities) (proxyNote, error) {
 	note, err := m.setUpNote(r, added)
-	authority, failure := m.Layout.authority(r)
+	authority, failure := m.Layout.Authority(r)
 	if authority == nil || failure != nil {
 		return note, cmp.Or(err, failure)
 	}
@@ -102,7 +103,7 @@ type proxySettings struct {
 }
 
 // proxySettings adds the exceptions for an instance and its networks to a proxy.
-func (m *Manager) proxySettings(r *Record, note proxyNote) proxySettings {
+func (m *Manager) proxySettings(r *state.Record, note proxyNote) proxySettings {
 	p := note.Proxy
 	s := proxySettings{HTTP: p.HTTP, HTTPS: p.HTTPS, No: p.No, User: r.User, Anchors: map[string]string{}, Mirrors: note.Mirrors, Stamp: noProxyStamp}
 	for _, text := range note.Authorities {
@@ -117,7 +118,7 @@ func (m *Manager) proxySettings(r *Record, note proxyNote) proxySettings {
 	return s
 }
 
-func (m *Manager) addExceptions(s *proxySettings, r *Record) {
+func (m *Manager) addExceptions(s *proxySettings, r *state.Record) {
 	for _, port := range r.Spec.VM.Ports {
 		if port.Guest == clusterPort {
 			s.No += "," + clusterExceptions
@@ -133,7 +134,7 @@ func (m *Manager) addExceptions(s *proxySettings, r *Record) {
 	}
 	// no_proxy has no wildcard for bare names, and not every program understands subnets.
 	var addresses []string
-	for _, l := range r.links() {
+	for _, l := range links(r) {
 		s.No += fmt.Sprintf(",.%s,%s", l.Domain, netip.PrefixFrom(l.Address, 24).Masked())
 		addresses = append(addresses, l.Address.String(), l.IPv6.String())
 	}
@@ -142,7 +143,7 @@ func (m *Manager) addExceptions(s *proxySettings, r *Record) {
 		if peer.Project != nil && peer.Project.Machine != "" {
 			names = append(names, peer.Project.Machine)
 		}
-		for _, n := range peer.networks() {
+		for _, n := range peer.Attachments() {
 			if slices.Contains(r.Spec.VM.Networks, n.Name) {
 				addresses = append(addresses, n.Address.String(), n.IPv6.String())
 			}
@@ -154,14 +155,14 @@ func (m *Manager) addExceptions(s *proxySettings, r *Record) {
 }
 
 // peers returns the other instances that share a network with r.
-func (m *Manager) peers(r *Record) (peers []*Record) {
+func (m *Manager) peers(r *state.Record) (peers []*state.Record) {
 	if len(r.Spec.VM.Networks) == 0 {
 		return nil
 	}
 	shared := func(network string) bool { return slices.Contains(r.Spec.VM.Networks, network) }
-	names, _ := m.Names()
+	names, _ := m.Layout.Names()
 	for _, name := range names {
-		if other, err := m.load(name); err == nil && name != r.Name && slices.ContainsFunc(other.Spec.VM.Networks, shared) {
+		if other, err := m.Layout.Load(name); err == nil && name != r.Name && slices.ContainsFunc(other.Spec.VM.Networks, shared) {
 			peers = append(peers, other)
 		}
 	}
@@ -186,8 +187,8 @@ func (d *Draft) SetUpProxy() (p workload.Proxy, script string, err error) {
 	if p = note.Proxy; err != nil || note.empty() {
 		return p, "", err
 	}
-	if err := writeJSON(d.file(proxyFile), note); err != nil {
-		return p, "", hostError("cannot save the proxy settings", err)
+	if err := state.WriteJSON(d.file(proxyFile), note); err != nil {
+		return p, "", ccloudvm.HostError("cannot save the proxy settings", err)
 	}
 	s := d.m.proxySettings(d.Record, note)
 	s.Setup, p.No = true, strings.Trim(s.No+","+s.Names, ",")
@@ -218,10 +219,10 @@ func (d *Draft) FollowHost(ctx context.Context, client *guest.Client, report Rep
 }
 
 // FollowChanges gives a running guest the caller's proxy and mirrors, if they have changed.
-func (m *Manager) FollowChanges(ctx context.Context, r *Record, report Report) error {
+func (m *Manager) FollowChanges(ctx context.Context, r *state.Record, report Report) error {
 	note, err := m.note(r, Authorities{})
 	var had proxyNote
-	_ = readJSON(m.Layout.file(r.Name, proxyFile), &had) // it is absent if empty
+	_ = state.ReadJSON(m.Layout.File(r.Name, proxyFile), &had) // it is absent if empty
 	if err != nil || had.Proxy == note.Proxy && maps.Equal(had.Mirrors, note.Mirrors) {
 		return err
 	}
@@ -236,8 +237,8 @@ func (m *Manager) FollowChanges(ctx context.Context, r *Record, report Report) e
 
 // followHost updates a guest's name in /etc/hosts, its proxy, authorities and git identity, and its
 // peers' proxy exceptions. Failures are only warnings, because the instance is still usable.
-func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Record, resumed bool, report Report) {
-	run, _ := m.Layout.run(r.Name)
+func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *state.Record, resumed bool, report Report) {
+	run, _ := m.Layout.Run(r.Name)
 	added := m.Caller.Authorities()
 	if added.Problem != nil {
 		report.say(Message, "warning: %s may not trust all of this host's certificate authorities: %v", r.Name, added.Problem)
@@ -245,7 +246,7 @@ func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Recor
 	var said string
 	note, err := m.note(r, added)
 	if err == nil {
-		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit)+unitTimer, func(ctx context.Context) (err error) {
+		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit)+state.UnitTimer, func(ctx context.Context) (err error) {
 			said, err = m.applyProxy(ctx, client, r, note, resumed)
 			return err
 		})
@@ -264,7 +265,7 @@ func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Recor
 }
 
 // updatePeers adds r to the exceptions of its running peers that have a proxy.
-func (m *Manager) updatePeers(ctx context.Context, r *Record, report Report) {
+func (m *Manager) updatePeers(ctx context.Context, r *state.Record, report Report) {
 	peers := m.peers(r)
 	errs := make([]error, len(peers))
 	var group sync.WaitGroup
@@ -279,17 +280,17 @@ func (m *Manager) updatePeers(ctx context.Context, r *Record, report Report) {
 	}
 }
 
-func (m *Manager) updatePeer(ctx context.Context, r *Record) error {
-	path := m.Layout.file(r.Name, proxyFile)
-	_, running := m.process(r.Name)
+func (m *Manager) updatePeer(ctx context.Context, r *state.Record) error {
+	path := m.Layout.File(r.Name, proxyFile)
+	_, running := m.Layout.Process(r.Name)
 	if _, err := os.Stat(path); err != nil || !running {
 		return nil
 	}
-	run, _ := m.Layout.run(r.Name)
-	r = m.Layout.asStarted(r)
+	run, _ := m.Layout.Run(r.Name)
+	r = m.Layout.AsStarted(r)
 	return m.withProxyLock(ctx, r.Name, run.Stretch(peerLimit), func(ctx context.Context) error {
 		var note proxyNote
-		if readJSON(path, &note) != nil || note.Stamp == "" || note.Stamp == m.proxySettings(r, note).Stamp {
+		if state.ReadJSON(path, &note) != nil || note.Stamp == "" || note.Stamp == m.proxySettings(r, note).Stamp {
 			return nil
 		}
 		client, err := m.dial(ctx, r, run.Stretch(peerLimit))
@@ -304,18 +305,18 @@ func (m *Manager) updatePeer(ctx context.Context, r *Record) error {
 
 // withProxyLock keeps an older list of peers from overwriting a newer one.
 func (m *Manager) withProxyLock(ctx context.Context, name string, limit time.Duration, work func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutError("timed out after %v", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("timed out after %v", limit))
 	defer cancel()
-	held, err := await(ctx, m.Layout.file(name, proxyLockFile), "", limit)
+	held, err := state.Await(ctx, m.Layout.File(name, proxyLockFile), "", limit)
 	if err != nil {
 		return err
 	}
-	defer held.releaseAndRemove()
+	defer held.ReleaseAndRemove()
 	return work(ctx)
 }
 
 // applyProxy runs settings.sh in the guest and returns its advice for the user, if any.
-func (m *Manager) applyProxy(ctx context.Context, client *guest.Client, r *Record, note proxyNote, resumed bool) (string, error) {
+func (m *Manager) applyProxy(ctx context.Context, client *guest.Client, r *state.Record, note proxyNote, resumed bool) (string, error) {
 	s := m.proxySettings(r, note)
 	s.Resumed = resumed
 	proxy, err1 := s.script()
@@ -335,9 +336,9 @@ func (m *Manager) applyProxy(ctx context.Context, client *guest.Client, r *Recor
 	if err != nil {
 		return "", ccloudvm.GuestError(err, "%s", cmp.Or(complaint.LastLine(), err.Error()))
 	}
-	path := m.Layout.file(r.Name, proxyFile)
+	path := m.Layout.File(r.Name, proxyFile)
 	if note.Stamp = s.Stamp; !note.empty() {
-		err = writeJSON(path, note)
+		err = state.WriteJSON(path, note)
 	} else if err = os.Remove(path); errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/templates"
@@ -229,11 +230,11 @@ func TestProxyRestartsDocker(t *testing.T) {
 }
 
 func TestPeersBypassTheProxy(t *testing.T) {
-	m := &Manager{Layout: Layout{State: t.TempDir()}}
-	add := func(name, network, address string) *Record {
-		r := &Record{Name: name, Spec: ccloudvm.Spec{VM: ccloudvm.VM{Networks: []string{network}}}, Networks: map[string]netip.Addr{network: netip.MustParseAddr(address)}}
+	m := &Manager{Layout: state.Layout{State: t.TempDir()}}
+	add := func(name, network, address string) *state.Record {
+		r := &state.Record{Name: name, Spec: ccloudvm.Spec{VM: ccloudvm.VM{Networks: []string{network}}}, Networks: map[string]netip.Addr{network: netip.MustParseAddr(address)}}
 		require.NoError(t, os.MkdirAll(m.Layout.Dir(name), 0o700))
-		require.NoError(t, m.save(r))
+		require.NoError(t, m.Layout.Save(r))
 		return r
 	}
 	first, proxy := add("node-1", "lab", "10.213.1.2"), proxyNote{Proxy: workload.Proxy{HTTP: "http://office:1", No: "localhost"}}
@@ -250,7 +251,7 @@ func TestPeersBypassTheProxy(t *testing.T) {
 }
 
 func TestClusterBypassesTheProxy(t *testing.T) {
-	r := &Record{Spec: ccloudvm.Spec{VM: ccloudvm.VM{Ports: []ccloudvm.Port{{Host: 8889, Guest: 18889}}}}}
+	r := &state.Record{Spec: ccloudvm.Spec{VM: ccloudvm.VM{Ports: []ccloudvm.Port{{Host: 8889, Guest: 18889}}}}}
 	got := new(Manager).proxySettings(r, proxyNote{Proxy: workload.Proxy{HTTP: "http://office:1", No: "localhost"}})
 	if got.No != "localhost,"+clusterExceptions {
 		t.Errorf("exceptions: %q", got.No)
@@ -282,7 +283,7 @@ func TestOwnNameInHosts(t *testing.T) {
 
 // TestSeedsOfEarlierReleasesStopRewritingHosts, unless their workload asked for that.
 func TestSeedsOfEarlierReleasesStopRewritingHosts(t *testing.T) {
-	l, r := Layout{State: t.TempDir()}, &Record{Name: "vm", UUID: "1"}
+	l, r := state.Layout{State: t.TempDir()}, &state.Record{Name: "vm", UUID: "1"}
 	require.NoError(t, os.MkdirAll(l.Dir("vm"), 0o700))
 	for before, want := range map[string]string{
 		"#cloud-config\n{\n  \"hostname\": \"vm\"\n}\n":       "#cloud-config\n{\n  \"manage_etc_hosts\": false,\n  \"hostname\": \"vm\"\n}\n",
@@ -291,7 +292,7 @@ func TestSeedsOfEarlierReleasesStopRewritingHosts(t *testing.T) {
 	} {
 		require.NoError(t, writeSeed(l, r, []byte(before)))
 		require.NoError(t, preserveHosts(l, r))
-		if seed, err := os.ReadFile(l.file("vm", seedFile)); err != nil || !strings.Contains(string(seed), want) {
+		if seed, err := os.ReadFile(l.File("vm", state.SeedFile)); err != nil || !strings.Contains(string(seed), want) {
 			t.Errorf("the seed of %q lacks %q (%v)", before, want, err)
 		}
 	}

@@ -8,16 +8,18 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 )
 
 // TestRecordOfTheFirstRelease opens an instance that ccloudvm 0.1 made, and builds
 // the same machine from it.
 func TestRecordOfTheFirstRelease(t *testing.T) {
-	state := t.TempDir()
-	if err := os.CopyFS(state, os.DirFS("testdata/first")); err != nil {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("testdata/first")); err != nil {
 		t.Fatal(err)
 	}
-	m := newManager(state)
+	m := newManager(dir)
 	list, err := m.List(t.Context())
 	if err != nil || len(list) != 1 {
 		t.Fatalf("%+v, %v; want one instance", list, err)
@@ -30,11 +32,11 @@ func TestRecordOfTheFirstRelease(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 
-	r, err := m.load("web")
+	r, err := m.Layout.Load("web")
 	if err != nil {
 		t.Fatal(err)
 	}
-	built, err := machine(r, Layout{State: "/home/me/.local/share/ccloudvm"}, qemu.Accelerator{Kind: qemu.TCG}, "/run/sockets")
+	built, err := supervisor.Machine(r, state.Layout{State: "/home/me/.local/share/ccloudvm"}, qemu.Accelerator{Kind: qemu.TCG}, "/run/sockets")
 	if err != nil {
 		t.Fatal(err)
 	}

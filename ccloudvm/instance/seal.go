@@ -4,35 +4,28 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/exec"
+	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 )
-
-// setUpDisk is a hard link to the disk of an instance that is being created. QEMU opens the disk by
-// this name, which stays with the file that becomes a layer, while an overlay takes the disk's own
-// name.
-const setUpDisk = "set-up.qcow2"
-
-// firstDisk returns the path by which a machine that starts now opens its disk.
-func (l Layout) firstDisk(r *Record) string {
-	own, second := l.file(r.Name, diskFile), l.file(r.Name, setUpDisk)
-	os.Remove(second)
-	if !r.Complete && os.Link(own, second) == nil {
-		return second
-	}
-	return own
-}
 
 // Seal makes the instance's disk the layer's, and gives the instance an overlay on it. The guest is
 // paused meanwhile; lost is set if it cannot continue. If the process is killed, a complete disk
 // remains under one of the names.
 func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 	r := d.Record
-	own, kept, next := d.m.Layout.file(r.Name, diskFile), d.m.Layout.Layers().Path(l.Name, layer.DiskFile), d.m.Layout.file(r.Name, diskFile+".next")
+	own, kept, next := d.m.Layout.File(r.Name, state.DiskFile), d.m.Layout.Layers().Path(l.Name, layer.DiskFile), d.m.Layout.File(r.Name, state.DiskFile+".next")
 	defer os.Remove(next)
-	monitor, err := qemu.Dial(ctx, d.m.socket(r.Name, commandSocket))
+	monitor, err := qemu.Dial(ctx, d.m.Layout.Socket(r.Name, state.CommandSocket))
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +33,7 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 	if l.Memory != nil && (d.m.unshare(ctx, r) != nil || unplug(ctx, monitor) != nil) {
 		l.Memory = nil // a device is busy
 	}
-	err = errors.Join(os.Link(own, kept), overlay(ctx, kept, next, r.Spec.VM.DiskGiB))
+	err = errors.Join(os.Link(own, kept), disks.Overlay(ctx, kept, next, r.Spec.VM.DiskGiB))
 	if err == nil {
 		err = monitor.Pause(ctx)
 	}
@@ -48,7 +41,7 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 		err = os.Rename(next, own)
 	}
 	if err == nil {
-		err = monitor.OverlayDisk(ctx, diskNode, own)
+		err = monitor.OverlayDisk(ctx, disks.DiskNode, own)
 		var refused *qemu.CommandError
 		if err != nil && !errors.As(err, &refused) {
 			return err, nil
@@ -71,8 +64,8 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 // afterSeal continues the guest and mounts its shares again, whether or not there is a layer.
 func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	r := d.Record
-	run, _ := d.m.Layout.run(r.Name) // without notes, the limit is that of KVM
-	limit := run.Stretch(sshLimit + settingsLimit)
+	run, _ := d.m.Layout.Run(r.Name) // without notes, the limit is that of KVM
+	limit := run.Stretch(state.SSHLimit + settingsLimit)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	if err := monitor.Continue(ctx); err != nil {
@@ -92,19 +85,19 @@ func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 
 // keepMemory saves the paused guest's RAM in the layer.
 func (d *Draft) keepMemory(ctx context.Context, l *layer.Layer, monitor *qemu.Monitor) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, stateLimit(d.Record.Spec.VM.MemMiB))
+	ctx, cancel := context.WithTimeout(ctx, state.StateLimit(d.Record.Spec.VM.MemMiB))
 	defer cancel()
 	if l.Memory.Machine, err = monitor.MachineType(ctx); err != nil {
 		return err
 	}
-	if l.Memory.Features, err = hostFeatures(ctx, monitor, l.Memory.Accelerator); err != nil {
+	if l.Memory.Features, err = supervisor.HostFeatures(ctx, monitor, l.Memory.Accelerator); err != nil {
 		return err
 	}
 	file, err := os.OpenFile(d.m.Layout.Layers().Path(l.Name, layer.MemoryFile), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(d.m.Layout.saveState(ctx, monitor, d.Record, file), file.Close()); err != nil {
+	if err := errors.Join(supervisor.SaveState(ctx, d.m.Layout, monitor, d.Record, file), file.Close()); err != nil {
 		return err
 	}
 	now, err := layer.StateOf(file.Name())
@@ -114,26 +107,62 @@ func (d *Draft) keepMemory(ctx context.Context, l *layer.Layer, monitor *qemu.Mo
 
 // Sealable reports whether the running machine's disk can become a layer.
 func (d *Draft) Sealable() bool {
-	_, err := os.Stat(d.file(setUpDisk))
+	_, err := os.Stat(d.file(state.SetUpDisk))
 	return err == nil
 }
 
 // RoomForMemory reports whether the host's disk can spare the space for a RAM snapshot.
 func (d *Draft) RoomForMemory() bool {
-	free, err := freeMiB(d.m.Layout.State)
-	return err == nil && free > 2*d.Record.Spec.VM.MemMiB+minFreeMiB
+	free, err := state.FreeMiB(d.m.Layout.State)
+	return err == nil && free > 2*d.Record.Spec.VM.MemMiB+state.MinFreeMiB
 }
 
 // LoadMemory makes the next launch resume from a layer's RAM snapshot.
 func (d *Draft) LoadMemory(from *layer.Layer) error {
 	r, memory := d.Record, from.Memory
-	if err := os.Link(d.m.Layout.Layers().Path(from.Name, layer.MemoryFile), d.file(memoryFile)); err != nil {
-		return hostError("cannot use the RAM snapshot", err)
+	if err := os.Link(d.m.Layout.Layers().Path(from.Name, layer.MemoryFile), d.file(state.MemoryFile)); err != nil {
+		return ccloudvm.HostError("cannot use the RAM snapshot", err)
 	}
-	s := suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, Features: memory.Features,
+	s := state.Suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, Features: memory.Features,
 		VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true}
-	if err := writeJSON(d.file(suspendedFile), s); err != nil {
-		return hostError("cannot use the RAM snapshot", err)
+	if err := state.WriteJSON(d.file(state.SuspendedFile), s); err != nil {
+		return ccloudvm.HostError("cannot use the RAM snapshot", err)
 	}
 	return nil
+}
+
+// Shape is a digest of the guest's virtual hardware and of what runs it. A RAM snapshot can be
+// restored only on a machine of the same shape. The shape is empty if the machine's RAM is never
+// cached: its network peers would remember the original guest.
+func (d *Draft) Shape(accelerator qemu.Accelerator) (string, error) {
+	r := d.Record
+	same := *r
+	same.Name, same.UUID, same.MAC, same.MachineID, same.SearchDomains = "vm", uuid.Nil.String(), r.HardwareAddress(), "", nil
+	same.Spec.VM.Ports = nil
+	same.Shares = slices.Clone(r.Shares)
+	for i := range same.Shares {
+		same.Shares[i].Path = "/"
+	}
+	accelerator.Reason = ""
+	machine, err := supervisor.Machine(&same, state.Layout{State: "/"}, accelerator, "/run")
+	if err != nil || len(machine.NICs) != 1 {
+		return "", err
+	}
+	machine.Credentials = nil // only a boot reads credentials
+	machine.Shares = supervisor.WithoutVirtiofs(machine.Shares)
+	arguments, err := machine.Args()
+	if err != nil {
+		return "", err
+	}
+	binary, err := exec.LookPath(r.Arch().QEMU)
+	if err != nil {
+		return "", err
+	}
+	version, err := layer.StateOf(binary)
+	if err != nil {
+		return "", err
+	}
+	// The nil keeps the shapes of earlier releases, which had the host's processor here under KVM.
+	// checkProcessor now covers that.
+	return layer.Digest(arguments, version, nil)
 }

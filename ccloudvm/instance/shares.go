@@ -6,34 +6,30 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/arch"
 )
 
-// ninePOptions are the options of a 9p mount (ADR 27). cache=mmap allows shared mappings, which
-// SQLite needs. Since Linux 6.4 it also caches reads and writes, unless directio is set; older
-// kernels ignore that option. A large msize makes up for the missing cache. With nofail, a guest
-// boots without its share.
-const ninePOptions = "trans=virtio,version=9p2000.L,msize=512000,cache=mmap,directio,nofail"
-
 // ChooseShares chooses the backend of each of a record's mounts, and records why. Only the guest
 // knows whether its kernel has 9p, so mount may still fall back to a copy.
-func (m *Manager) ChooseShares(ctx context.Context, r *Record) {
+func (m *Manager) ChooseShares(ctx context.Context, r *state.Record) {
 	r.Shares = chooseShares(ctx, r.Spec.VM, r.Shares, m.Caller.UID == 0)
 }
 
 // reviseShares chooses again between virtiofs and 9p before a start, because virtiofsd may have
 // been installed, removed or broken. The 9p devices of a suspended machine must stay.
-func (m *Manager) reviseShares(ctx context.Context, r *Record, suspended bool) {
+func (m *Manager) reviseShares(ctx context.Context, r *state.Record, suspended bool) {
 	kept := slices.DeleteFunc(slices.Clone(r.Shares), func(s ccloudvm.Share) bool {
-		return isVirtiofs(s) || s.Virtiofs && s.Backend == ccloudvm.Backend9P && !suspended
+		return state.IsVirtiofs(s) || s.Virtiofs && s.Backend == ccloudvm.Backend9P && !suspended
 	})
 	if len(kept) < len(r.Shares) {
 		r.Shares = chooseShares(ctx, r.Spec.VM, kept, m.Caller.UID == 0)
@@ -63,16 +59,16 @@ func chooseShares(ctx context.Context, vm ccloudvm.VM, had []ccloudvm.Share, roo
 		switch {
 		case at >= 0 && (m.Virtiofs || had[at].Backend == ccloudvm.BackendSync):
 			s = had[at] // it may be in use, and a mount would hide the guest's changes to a copy
-		case m.Virtiofs && served >= maxVirtiofs:
-			s.Why += fmt.Sprintf("; only %d mounts can use virtiofs", maxVirtiofs)
+		case m.Virtiofs && served >= supervisor.MaxVirtiofs:
+			s.Why += fmt.Sprintf("; only %d mounts can use virtiofs", supervisor.MaxVirtiofs)
 		case m.Virtiofs:
-			if err := tryVirtiofs(ctx, m); err == nil {
+			if err := supervisor.TryVirtiofs(ctx, m); err == nil {
 				s.Backend, s.Why = ccloudvm.BackendVirtiofs, "as requested"
 			} else {
 				s.Why += "; " + err.Error()
 			}
 		}
-		if isVirtiofs(s) {
+		if state.IsVirtiofs(s) {
 			served++
 		}
 		shares = append(shares, s)
@@ -103,24 +99,12 @@ func withCopies(shares []ccloudvm.Share, tags []string) []ccloudvm.Share {
 func templateMounts(shares []ccloudvm.Share) (mounted, synced []workload.Mount) {
 	for _, s := range shares {
 		if s.Backend != ccloudvm.BackendSync {
-			mounted = append(mounted, guestMount(s.Mount, s.Backend))
+			mounted = append(mounted, guestos.GuestMount(s.Mount, s.Backend))
 		} else {
 			synced = append(synced, workload.Mount{Mount: s.Mount})
 		}
 	}
 	return mounted, synced
-}
-
-// guestMount adds the file system type and the mount options.
-func guestMount(m ccloudvm.Mount, backend ccloudvm.Backend) workload.Mount {
-	options := ninePOptions
-	if backend == ccloudvm.BackendVirtiofs {
-		options = virtiofsOptions
-	}
-	if m.ReadOnly {
-		options += ",ro"
-	}
-	return workload.Mount{Mount: m, Type: string(backend), Options: options}
 }
 
 // checkMounts refuses paths that are not readable directories.
@@ -141,35 +125,4 @@ func checkMounts(mounts []ccloudvm.Mount) error {
 		}
 	}
 	return nil
-}
-
-// systemDirectories are those that a guest needs to boot and to accept logins.
-var systemDirectories = []string{"/bin", "/boot", "/dev", "/etc", "/etc/ssh", "/home", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr", "/usr/bin", "/usr/lib", "/var", "/var/lib"}
-
-// placeMounts keeps mounts from hiding what the guest needs. The home directory has the same path
-// on both sides, and the guest's holds authorized_keys, so the host's is mounted at ~/Home.
-func placeMounts(mounts []ccloudvm.Mount, user string) ([]ccloudvm.Mount, error) {
-	home := "/home/" + user
-	mounts = slices.Clone(mounts)
-	for i, m := range mounts {
-		m.GuestPath = inHome(m.GuestPath, user)
-		mounts[i] = m
-		switch place := m.InGuest(); {
-		case place == home && m.GuestPath == "":
-			mounts[i].GuestPath = home + "/Home"
-		case place == home || place == home+"/.ssh" || slices.Contains(systemDirectories, place):
-			return nil, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf(
-				"a mount at %s would hide files that the guest needs; choose another guest path, as in %s:/mnt/%s (guest_path in a workload)",
-				place, m.Path, strings.TrimPrefix(filepath.Base(m.Path), "."))}
-		}
-	}
-	return mounts, nil
-}
-
-// inHome expands the ~ of a guest path.
-func inHome(path, user string) string {
-	if path == "~" || strings.HasPrefix(path, "~/") {
-		return "/home/" + user + path[1:]
-	}
-	return path
 }

@@ -1,14 +1,14 @@
 package instance
 
 import (
-	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -21,7 +21,7 @@ func TestSignalsShutTheGuestDown(t *testing.T) {
 	_, err := m.Quit(t.Context(), "vm")
 	require.NoError(t, err)
 	vmtest.PowerButtonSector(t, sector)
-	require.NoError(t, exec.Command("qemu-img", "convert", "-n", "-f", "raw", "-O", "qcow2", sector, m.Layout.file("vm", diskFile)).Run())
+	require.NoError(t, exec.Command("qemu-img", "convert", "-n", "-f", "raw", "-O", "qcow2", sector, m.Layout.File("vm", state.DiskFile)).Run())
 	for name, c := range map[string]struct{ qemu, supervisor []syscall.Signal }{
 		"both":       {logout, logout},
 		"QEMU":       {qemu: []syscall.Signal{syscall.SIGTERM}},
@@ -36,25 +36,10 @@ func TestSignalsShutTheGuestDown(t *testing.T) {
 					require.NoError(t, syscall.Kill(pid, signal))
 				}
 			}
-			eventually(t, "the supervisor exits", func() bool { return m.supervisorPID("vm") == 0 })
-			if i, err := m.Get(t.Context(), "vm"); err != nil || i.State != ccloudvm.StateStopped || i.Reason != shutDownForHost {
+			eventually(t, "the supervisor exits", func() bool { return m.Layout.SupervisorPID("vm") == 0 })
+			if i, err := m.Get(t.Context(), "vm"); err != nil || i.State != ccloudvm.StateStopped || !strings.Contains(i.Reason, "shut down cleanly") {
 				t.Errorf("it is %s (%s), %v", i.State, i.Reason, err)
 			}
 		})
-	}
-}
-
-func TestSupervisorLeavesOnlyApplications(t *testing.T) {
-	apps := fmt.Sprintf("/user.slice/user-%d.slice/user@%[1]d.service/app.slice/", os.Getuid())
-	for cgroup, want := range map[string]bool{
-		apps + "vte-spawn-1.scope":     true,
-		apps + "app-code@1.service":    true,
-		apps + "my-vms.service":        false,
-		"/system.slice/docker-1.scope": false,
-		"":                             false,
-	} {
-		if got := outlivedByUserManager(t.Context(), cgroup); got != want {
-			t.Errorf("%q: %t, want %t", cgroup, got, want)
-		}
 	}
 }

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -21,24 +23,12 @@ type Snapshot struct {
 	Created time.Time `json:"created"`
 }
 
-// snapshotSettings are the parts of a record that are restored with a snapshot. Ports, mounts,
-// drives and networks are not among them: they refer to the host as it is now.
-type snapshotSettings struct {
-	CPUs   int  `json:"cpus"`
-	MemMiB int  `json:"mem_mib"`
-	Due    bool `json:"due,omitempty"`
-
-	// Displaced marks a snapshot that was taken automatically before a restore. It may hold
-	// unfetched work, so it blocks deleting the instance. Restoring it clears the mark.
-	Displaced bool `json:"displaced,omitempty"`
-}
-
 // Snapshots lists the snapshots of an instance, oldest first.
 func (m *Manager) Snapshots(ctx context.Context, name string) ([]Snapshot, error) {
-	if _, err := m.load(name); err != nil {
+	if _, err := m.Layout.Load(name); err != nil {
 		return nil, err
 	}
-	info, err := m.diskInfo(ctx, name)
+	info, err := m.Disks().Inspect(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +42,7 @@ func (m *Manager) Snapshots(ctx context.Context, name string) ([]Snapshot, error
 // TakeSnapshot creates a snapshot and returns its name, which is generated if snapshot is empty. A
 // snapshot of a running instance is crash-consistent.
 func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string) (string, error) {
-	err := m.onDisk(ctx, name, "snapshot create", func(r *Record, monitor *qemu.Monitor) (err error) {
+	err := m.onDisk(ctx, name, "snapshot create", func(r *state.Record, monitor *qemu.Monitor) (err error) {
 		snapshot, err = m.takeSnapshot(ctx, r, monitor, snapshot, "snapshot")
 		return err
 	})
@@ -60,7 +50,7 @@ func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string) (stri
 }
 
 // takeSnapshot is TakeSnapshot for a locked instance. A generated name begins with prefix.
-func (m *Manager) takeSnapshot(ctx context.Context, r *Record, monitor *qemu.Monitor, snapshot, prefix string) (string, error) {
+func (m *Manager) takeSnapshot(ctx context.Context, r *state.Record, monitor *qemu.Monitor, snapshot, prefix string) (string, error) {
 	list, err := m.Snapshots(ctx, r.Name)
 	if err != nil {
 		return "", err
@@ -76,34 +66,34 @@ func (m *Manager) takeSnapshot(ctx context.Context, r *Record, monitor *qemu.Mon
 	if taken(snapshot) {
 		return "", &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: fmt.Sprintf("%s already has a snapshot named %s", r.Name, snapshot)}
 	}
-	if err := CheckName(snapshot); err != nil {
+	if err := state.CheckName(snapshot); err != nil {
 		return "", &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("invalid snapshot name %q: use up to 63 letters, digits and dashes", snapshot)}
 	}
 	// Saved first: settings without a snapshot do no harm.
 	if r.Snapshots == nil {
-		r.Snapshots = map[string]snapshotSettings{}
+		r.Snapshots = map[string]state.SnapshotSettings{}
 	}
-	r.Snapshots[snapshot] = snapshotSettings{CPUs: r.Spec.VM.CPUs, MemMiB: r.Spec.VM.MemMiB, Due: r.Due}
-	if err := m.save(r); err != nil {
+	r.Snapshots[snapshot] = state.SnapshotSettings{CPUs: r.Spec.VM.CPUs, MemMiB: r.Spec.VM.MemMiB, Due: r.Due}
+	if err := m.Layout.Save(r); err != nil {
 		return "", err
 	}
 	if monitor == nil {
-		return snapshot, m.changeDisk(ctx, r, []string{"snapshot", "-c", snapshot})
+		return snapshot, m.Disks().Change(ctx, r, []string{"snapshot", "-c", snapshot})
 	}
 	if err := m.flush(ctx, r); err != nil {
 		return "", err
 	}
-	return snapshot, monitor.SnapshotDisk(ctx, diskNode, snapshot)
+	return snapshot, monitor.SnapshotDisk(ctx, disks.DiskNode, snapshot)
 }
 
 // flush makes the guest write its page cache to the disk.
-func (m *Manager) flush(ctx context.Context, r *Record) error {
-	client, err := m.dial(ctx, r, destroyLimit)
+func (m *Manager) flush(ctx context.Context, r *state.Record) error {
+	client, err := m.dial(ctx, r, state.DestroyLimit)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, stateLimit(r.Spec.VM.MemMiB))
+	ctx, cancel := context.WithTimeout(ctx, state.StateLimit(r.Spec.VM.MemMiB))
 	defer cancel()
 	return client.Run(ctx, guest.Command{Argv: []string{"sync"}})
 }
@@ -112,12 +102,12 @@ func (m *Manager) flush(ctx context.Context, r *Record) error {
 // and the memory size. The disk's current content is lost, except that an instance with a copy of
 // a checkout gets a snapshot of it first: the guest may have work that the host lacks.
 func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) error {
-	return m.onDisk(ctx, name, "snapshot restore", func(r *Record, monitor *qemu.Monitor) error {
+	return m.onDisk(ctx, name, "snapshot restore", func(r *state.Record, monitor *qemu.Monitor) error {
 		id, err := m.snapshotID(ctx, name, snapshot)
 		if err != nil {
 			return err
 		}
-		if _, suspended := m.Layout.suspension(name); suspended || monitor != nil {
+		if _, suspended := m.Layout.Suspension(name); suspended || monitor != nil {
 			state := ccloudvm.StateRunning
 			if suspended {
 				state = ccloudvm.StateSuspended
@@ -130,25 +120,25 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) er
 			}
 		}
 		// -a looks for an ID first and then for a name, and a name may be another snapshot's ID.
-		if err := m.changeDisk(ctx, r, []string{"snapshot", "-a", id}); err != nil {
+		if err := m.Disks().Change(ctx, r, []string{"snapshot", "-a", id}); err != nil {
 			return err
 		}
-		info, err := m.diskInfo(context.WithoutCancel(ctx), name)
+		info, err := m.Disks().Inspect(context.WithoutCancel(ctx), name)
 		if err != nil {
 			return err
 		}
-		r.Spec.VM.DiskGiB = info.gib()
+		r.Spec.VM.DiskGiB = info.GiB()
 		if then, ok := r.Snapshots[snapshot]; ok { // earlier releases saved none
 			r.Spec.VM.CPUs, r.Spec.VM.MemMiB, r.Due = then.CPUs, then.MemMiB, then.Due
 			then.Displaced = false
 			r.Snapshots[snapshot] = then
 		}
-		return m.save(r)
+		return m.Layout.Save(r)
 	})
 }
 
 // keepDisplaced takes a snapshot of the disk that a restore is about to replace.
-func (m *Manager) keepDisplaced(ctx context.Context, r *Record) error {
+func (m *Manager) keepDisplaced(ctx context.Context, r *state.Record) error {
 	kept, err := m.takeSnapshot(ctx, r, nil, "", "before-restore")
 	if err != nil {
 		return err
@@ -157,11 +147,11 @@ func (m *Manager) keepDisplaced(ctx context.Context, r *Record) error {
 	settings.Displaced = true
 	r.Snapshots[kept] = settings
 	m.Waiting.say(Message, "%s may have work that you have not fetched, so its disk is kept as the snapshot %s: %s", r.Name, kept, displacedRemedy(r.Name, kept))
-	return m.save(r)
+	return m.Layout.Save(r)
 }
 
 // checkDisplaced returns an error if the instance has a snapshot that is marked Displaced.
-func (m *Manager) checkDisplaced(ctx context.Context, r *Record) error {
+func (m *Manager) checkDisplaced(ctx context.Context, r *state.Record) error {
 	for _, snapshot := range slices.Sorted(maps.Keys(r.Snapshots)) {
 		if !r.Snapshots[snapshot].Displaced {
 			continue
@@ -179,27 +169,27 @@ func displacedRemedy(name, snapshot string) string {
 
 // DeleteSnapshot deletes a snapshot without changing the disk's current content.
 func (m *Manager) DeleteSnapshot(ctx context.Context, name, snapshot string) error {
-	return m.onDisk(ctx, name, "snapshot delete", func(r *Record, monitor *qemu.Monitor) error {
+	return m.onDisk(ctx, name, "snapshot delete", func(r *state.Record, monitor *qemu.Monitor) error {
 		_, err := m.snapshotID(ctx, name, snapshot)
 		if err != nil {
 			return err
 		}
 		if monitor != nil {
-			err = monitor.DropSnapshot(ctx, diskNode, snapshot)
+			err = monitor.DropSnapshot(ctx, disks.DiskNode, snapshot)
 		} else { // unlike -a, -d takes only names
-			err = m.changeDisk(ctx, r, []string{"snapshot", "-d", snapshot})
+			err = m.Disks().Change(ctx, r, []string{"snapshot", "-d", snapshot})
 		}
 		if err != nil {
 			return err
 		}
 		delete(r.Snapshots, snapshot)
-		return m.save(r)
+		return m.Layout.Save(r)
 	})
 }
 
 // snapshotID returns QEMU's ID of the named snapshot.
 func (m *Manager) snapshotID(ctx context.Context, name, snapshot string) (string, error) {
-	info, err := m.diskInfo(ctx, name)
+	info, err := m.Disks().Inspect(ctx, name)
 	if err != nil {
 		return "", err
 	}
@@ -218,27 +208,27 @@ func (m *Manager) snapshotID(ctx context.Context, name, snapshot string) (string
 }
 
 // onDisk calls work with the instance locked. monitor is nil if the instance is not running.
-func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *Record, monitor *qemu.Monitor) error) error {
-	held, r, err := m.take(ctx, name, verb)
+func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *state.Record, monitor *qemu.Monitor) error) error {
+	held, r, err := m.Layout.Take(ctx, name, verb)
 	if err != nil {
 		return err
 	}
-	defer held.release()
+	defer held.Release()
 	running, err := m.clearAway(ctx, name)
 	if err != nil {
 		return err
 	}
 	var monitor *qemu.Monitor
 	if running {
-		if monitor, err = qemu.Dial(ctx, m.socket(name, commandSocket)); err != nil {
-			return hostError("QEMU is not responding", err)
+		if monitor, err = qemu.Dial(ctx, m.Layout.Socket(name, state.CommandSocket)); err != nil {
+			return ccloudvm.HostError("QEMU is not responding", err)
 		}
 		defer monitor.Close()
 	}
 	err = work(r, monitor)
 	var known *ccloudvm.Error
 	if err != nil && !errors.As(err, &known) && !errors.Is(err, ccloudvm.ErrInvalid) && ctx.Err() == nil {
-		return hostError("cannot change "+name, err)
+		return ccloudvm.HostError("cannot change "+name, err)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -17,7 +18,7 @@ func TestSnapshotsAreFoundByName(t *testing.T) {
 	m, ctx := stoppedInstance(t), t.Context()
 	names := []string{"one", "1", "2"}
 	for i, name := range names {
-		_, err := m.Edit(ctx, "web", Overrides{DiskGiB: 10 + i, MemMiB: 200 + i}, Removal{})
+		_, err := m.Edit(ctx, "web", state.Overrides{DiskGiB: 10 + i, MemMiB: 200 + i}, Removal{})
 		require.NoError(t, err)
 		_, err = m.TakeSnapshot(ctx, "web", name)
 		require.NoError(t, err)
@@ -34,12 +35,12 @@ func TestSnapshotsAreFoundByName(t *testing.T) {
 func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
 	t.Parallel()
 	m, ctx := stoppedInstance(t), t.Context()
-	r, err := m.load("web")
+	r, err := m.Layout.Load("web")
 	require.NoError(t, err)
 	r.Copy, r.Complete = &gitcopy.Copy{Dir: t.TempDir()}, true
-	require.NoError(t, m.save(r))
+	require.NoError(t, m.Layout.Save(r))
 	disk := func(command string) error {
-		return exec.Command("qemu-io", "-c", command, m.Layout.file("web", diskFile)).Run()
+		return exec.Command("qemu-io", "-c", command, m.Layout.File("web", state.DiskFile)).Run()
 	}
 	_, err = m.TakeSnapshot(ctx, "web", "clean")
 	require.NoError(t, err)
@@ -61,7 +62,7 @@ func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
 		}
 		require.NoError(t, m.DeleteSnapshot(ctx, "web", displaced))
 	}
-	r, err = m.load("web")
+	r, err = m.Layout.Load("web")
 	require.NoError(t, err)
 	require.NoError(t, m.checkDisplaced(ctx, r))
 }

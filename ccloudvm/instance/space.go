@@ -7,7 +7,10 @@ import (
 	"os"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // A file system with less than this left for ordinary users counts as full.
@@ -17,7 +20,7 @@ const (
 )
 
 // spaceLimit bounds the check, which must not delay the status of a hung guest for long.
-func spaceLimit(run Run) time.Duration { return run.Stretch(2 * time.Second) }
+func spaceLimit(run state.Run) time.Duration { return run.Stretch(2 * time.Second) }
 
 // CheckSpace returns an error if a guest reports that its root file system is full. It returns nil
 // if the guest does not answer promptly.
@@ -40,7 +43,7 @@ func (m *Manager) CheckSpace(ctx context.Context, name string) error {
 	return checkSpace(ctx, client, r, run)
 }
 
-func checkSpace(ctx context.Context, client *guest.Client, r *Record, run Run) error {
+func checkSpace(ctx context.Context, client *guest.Client, r *state.Record, run state.Run) error {
 	ctx, cancel := context.WithTimeout(ctx, spaceLimit(run))
 	defer cancel()
 	var out guest.Output
@@ -48,21 +51,21 @@ func checkSpace(ctx context.Context, client *guest.Client, r *Record, run Run) e
 	if err != nil || !isFull(out.String()) {
 		return nil
 	}
-	return guestError(nil, "the disk of %s is full: delete files in the guest and restart it, or run `%s`", r.Name, growCommand(r))
+	return ccloudvm.GuestError(nil, "the disk of %s is full: delete files in the guest and restart it, or run `%s`", r.Name, growCommand(r))
 }
 
 // ensureSpace is checkSpace for a guest that has just started. cloud-init crashes on a full file
 // system before it can grow it, so ensureSpace does that, unless the workload configures growing.
-func (m *Manager) ensureSpace(ctx context.Context, client *guest.Client, r *Record, run Run) error {
+func (m *Manager) ensureSpace(ctx context.Context, client *guest.Client, r *state.Record, run state.Run) error {
 	full := checkSpace(ctx, client, r, run)
 	if full == nil {
 		return nil
 	}
-	config, _ := os.ReadFile(m.Layout.file(r.Name, userDataFile))
+	config, _ := os.ReadFile(m.Layout.File(r.Name, state.UserDataFile))
 	if bytes.Contains(config, []byte("growpart")) || bytes.Contains(config, []byte("resize_rootfs")) {
 		return full
 	}
-	if growRoot(ctx, client, true) != nil {
+	if guestos.GrowRoot(ctx, client, true) != nil {
 		return full
 	}
 	return checkSpace(ctx, client, r, run)
@@ -75,14 +78,14 @@ func isFull(stat string) bool {
 	return err == nil && (freeBlocks*blockSize < minFreeBytes || inodes > 0 && freeInodes < minFreeInodes)
 }
 
-func growCommand(r *Record) string {
+func growCommand(r *state.Record) string {
 	return fmt.Sprintf("ccloudvm edit %s --disk %dG", r.Name, 2*r.Spec.VM.DiskGiB)
 }
 
 // fullBeforeLogin is the advice for a booting guest that complains of a full disk on its console.
-func fullBeforeLogin(r *Record) string {
-	if r.Throwaway.owned() {
+func fullBeforeLogin(r *state.Record) string {
+	if r.Throwaway.Owned() {
 		return r.Name + " reports a full disk: pass a larger --disk"
 	}
-	return fmt.Sprintf("%s reports a full disk: run `%s`, or delete files; %s", r.Name, growCommand(r), ConsoleHint(r.Name))
+	return fmt.Sprintf("%s reports a full disk: run `%s`, or delete files; %s", r.Name, growCommand(r), state.ConsoleHint(r.Name))
 }

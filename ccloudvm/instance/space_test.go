@@ -1,6 +1,8 @@
 package instance
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestIsFull(t *testing.T) {
 	for stat, want := range map[string]bool{

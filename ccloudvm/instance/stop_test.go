@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -32,7 +33,7 @@ func TestStop(t *testing.T) {
 	// The firmware is still running, so this guest misses the first press.
 	sector := filepath.Join(t.TempDir(), "sector")
 	vmtest.PowerButtonSector(t, sector)
-	require.NoError(t, exec.Command("qemu-img", "convert", "-n", "-f", "raw", "-O", "qcow2", sector, m.Layout.file("vm", diskFile)).Run())
+	require.NoError(t, exec.Command("qemu-img", "convert", "-n", "-f", "raw", "-O", "qcow2", sector, m.Layout.File("vm", state.DiskFile)).Run())
 	_, err := m.launch(t.Context(), "vm")
 	require.NoError(t, err)
 	if how, err := m.Stop(t.Context(), "vm", 2*time.Minute); err != nil || how != qemu.PowerOff {

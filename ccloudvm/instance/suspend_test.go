@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -15,19 +16,19 @@ func TestResumeChecksTheProcessor(t *testing.T) {
 	}
 	m := testManager(t)
 	emptyGuest(t, m, "vm")
-	r, err := m.load("vm")
+	r, err := m.Layout.Load("vm")
 	require.NoError(t, err)
 	require.NoError(t, m.saveMemory(t.Context(), r))
-	_, err = m.halt(t.Context(), "vm", qemu.Limits{Quit: quitLimit})
+	_, err = m.halt(t.Context(), "vm", qemu.Limits{Quit: state.QuitLimit})
 	require.NoError(t, err)
 	resume := func(features ...string) error {
-		saved, suspended := m.Layout.suspension("vm")
+		saved, suspended := m.Layout.Suspension("vm")
 		if !suspended {
 			t.Fatal("the saved memory is gone")
 		}
 		saved.Features = features
-		require.NoError(t, writeJSON(m.Layout.file("vm", suspendedFile), saved))
-		eventually(t, "the supervisor exits", func() bool { return m.supervisorPID("vm") == 0 })
+		require.NoError(t, state.WriteJSON(m.Layout.File("vm", state.SuspendedFile), saved))
+		eventually(t, "the supervisor exits", func() bool { return m.Layout.SupervisorPID("vm") == 0 })
 		_, err := m.launch(t.Context(), "vm")
 		return err
 	}

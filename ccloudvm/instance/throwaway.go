@@ -11,39 +11,24 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Throwaway marks the VM of one command. It lives as long as that command holds a lock (ADR 130).
-type Throwaway struct {
-	// Owner names that lock. It is empty once the VM is kept.
-	Owner string `json:"owner,omitempty"`
-}
-
-func (t *Throwaway) owned() bool { return t != nil && t.Owner != "" }
-
-func (l Layout) ownerLock(t *Throwaway) string {
-	return filepath.Join(l.State, "runs", t.Owner+lockSuffix)
-}
-
-func (l Layout) abandoned(r *Record) bool {
-	return r.Throwaway.owned() && !held(l.ownerLock(r.Throwaway))
-}
-
 // Own makes a request one for a throw-away VM, which is collected after release is called or the
 // process ends.
-func (m *Manager) Own(req *CreateRequest) (release func(), err error) {
+func (m *Manager) Own(req *state.CreateRequest) (release func(), err error) {
 	id := strings.ToLower(rand.Text()[:8])
-	req.Name, req.Throwaway = "run-"+id, &Throwaway{Owner: id}
-	path := m.Layout.ownerLock(req.Throwaway)
-	var l *lock
+	req.Name, req.Throwaway = "run-"+id, &state.Throwaway{Owner: id}
+	path := m.Layout.OwnerLock(req.Throwaway)
+	var l *state.Lock
 	if err = os.MkdirAll(filepath.Dir(path), 0o700); err == nil {
-		l, err = acquire(path, "")
+		l, err = state.Acquire(path, "")
 	}
 	if err != nil {
-		return nil, hostError("cannot write to the state directory", err)
+		return nil, ccloudvm.HostError("cannot write to the state directory", err)
 	}
-	return l.releaseAndRemove, nil
+	return l.ReleaseAndRemove, nil
 }
 
 // WithoutSharedAddresses removes what a throw-away VM would take from other VMs of its workload.
@@ -54,24 +39,24 @@ func WithoutSharedAddresses(vm *ccloudvm.VM) {
 
 // Keep makes a throw-away VM outlive its command.
 func (m *Manager) Keep(ctx context.Context, name string) error {
-	held, r, err := m.take(ctx, name, "run")
+	held, r, err := m.Layout.Take(ctx, name, "run")
 	if err != nil {
 		return err
 	}
-	defer held.release()
+	defer held.Release()
 	r.Throwaway.Owner = ""
-	return m.save(r)
+	return m.Layout.Save(r)
 }
 
 // Dispose deletes a throw-away VM, after it has fetched the work in its copy. It returns the host's
 // refs with that work. If the work cannot be fetched, the VM is stopped and kept.
 func (m *Manager) Dispose(ctx context.Context, name string) (fetched []string, err error) {
-	r, err := m.load(name)
+	r, err := m.Layout.Load(name)
 	if errors.Is(err, ccloudvm.ErrNotFound) {
 		return nil, nil
 	}
 	if err == nil && r.Complete && r.Copy != nil {
-		if _, running := m.process(name); !running {
+		if _, running := m.Layout.Process(name); !running {
 			text := name + " is off, and is kept because its copy may have work; `ccloudvm delete " + name + "` checks that"
 			return nil, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, m.Keep(ctx, name))
 		}
@@ -86,25 +71,25 @@ func (m *Manager) Dispose(ctx context.Context, name string) (fetched []string, e
 
 // Collect disposes of the throw-away VMs whose commands were killed.
 func (m *Manager) Collect(ctx context.Context) {
-	locks, _ := filepath.Glob(m.Layout.ownerLock(&Throwaway{Owner: "*"}))
+	locks, _ := filepath.Glob(m.Layout.OwnerLock(&state.Throwaway{Owner: "*"}))
 	for _, path := range locks {
 		// The grace covers the instant between the file's creation and its lock.
 		if info, err := os.Stat(path); err != nil || time.Since(info.ModTime()).Abs() < time.Second {
 			continue
 		}
-		l, err := acquire(path, "")
+		l, err := state.Acquire(path, "")
 		if err != nil {
 			continue
 		}
-		name := "run-" + strings.TrimSuffix(filepath.Base(path), lockSuffix)
-		if r, unread := m.load(name); unread != nil || r.Throwaway.owned() {
+		name := "run-" + strings.TrimSuffix(filepath.Base(path), state.LockSuffix)
+		if r, unread := m.Layout.Load(name); unread != nil || r.Throwaway.Owned() {
 			_, err = m.Dispose(ctx, name)
 		}
 		if err != nil {
 			m.Waiting.say(Message, "warning: %v", err)
-			l.release()
+			l.Release()
 		} else {
-			l.releaseAndRemove()
+			l.ReleaseAndRemove()
 		}
 	}
 }
@@ -113,11 +98,11 @@ func (m *Manager) Collect(ctx context.Context) {
 // once for any other than a throw-away VM.
 func (m *Manager) AwaitAbandonment(ctx context.Context, name string) bool {
 	for {
-		r, err := m.load(name)
-		if err != nil || !r.Throwaway.owned() || wait.Sleep(ctx, time.Second) != nil {
+		r, err := m.Layout.Load(name)
+		if err != nil || !r.Throwaway.Owned() || wait.Sleep(ctx, time.Second) != nil {
 			return false
 		}
-		if m.Layout.abandoned(r) {
+		if m.Layout.Abandoned(r) {
 			return true
 		}
 	}

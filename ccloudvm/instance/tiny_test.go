@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/arch"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -26,14 +27,14 @@ import (
 
 // tinyGuest starts an instance with the tiny image, which boots in seconds and has no cloud-init:
 // the test does what create would. Root is its user, and sudo a stand-in.
-func tinyGuest(t *testing.T, m *Manager, name string, networks ...string) *Record {
+func tinyGuest(t *testing.T, m *Manager, name string, networks ...string) *state.Record {
 	t.Helper()
 	r := tinyDisk(t, m, name, networks...)
 	startTiny(t, m, r)
 	return r
 }
 
-func startTiny(t *testing.T, m *Manager, r *Record) {
+func startTiny(t *testing.T, m *Manager, r *state.Record) {
 	t.Helper()
 	t.Cleanup(func() {
 		if console, err := os.ReadFile(m.Layout.ConsoleLog(r.Name)); err == nil && t.Failed() {
@@ -42,23 +43,23 @@ func startTiny(t *testing.T, m *Manager, r *Record) {
 	})
 	_, err := m.launch(t.Context(), r.Name)
 	require.NoError(t, err)
-	r.HostKey = vmtest.HostKey(t, r.sshAddress())
-	require.NoError(t, m.save(r))
+	r.HostKey = vmtest.HostKey(t, r.SSHAddress())
+	require.NoError(t, m.Layout.Save(r))
 }
 
 // tinyDisk is the instance without its first start.
-func tinyDisk(t *testing.T, m *Manager, name string, networks ...string) *Record {
+func tinyDisk(t *testing.T, m *Manager, name string, networks ...string) *state.Record {
 	t.Helper()
 	return tinyDiskFor(t, m, arch.Host().Name, name, networks...)
 }
 
-func tinyDiskFor(t *testing.T, m *Manager, architecture, name string, networks ...string) *Record {
+func tinyDiskFor(t *testing.T, m *Manager, architecture, name string, networks ...string) *state.Record {
 	t.Helper()
 	require.Guest(t)
 	require.Emulator(t, architecture)
 	store, err := image.Open("")
 	require.NoError(t, err)
-	r := &Record{Name: name, Workload: "tiny", UUID: uuid.NewString(), User: "root", Accelerator: "tcg", Complete: true, Created: time.Now(),
+	r := &state.Record{Name: name, Workload: "tiny", UUID: uuid.NewString(), User: "root", Accelerator: "tcg", Complete: true, Created: time.Now(),
 		Spec: ccloudvm.Spec{VM: ccloudvm.VM{Arch: architecture, MemMiB: max(128, int(arch.Of(architecture).MinMemoryMiB)), CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}}}
 	must := func(err error) {
 		t.Helper()
@@ -66,7 +67,7 @@ func tinyDiskFor(t *testing.T, m *Manager, architecture, name string, networks .
 	}
 	r.Image, err = store.TinyFor(t.Context(), architecture, nil)
 	must(err)
-	names, err := m.Names()
+	names, err := m.Layout.Names()
 	must(err)
 	r.Spec.VM.Networks = networks
 	must(m.attach(r, names))
@@ -78,13 +79,13 @@ func tinyDiskFor(t *testing.T, m *Manager, architecture, name string, networks .
 	r.Address, err = chooseAddress(54322, nil, r.Spec.VM.Ports)
 	must(err)
 	must(os.MkdirAll(m.Layout.Dir(name), 0o700))
-	must(image.Overlay(t.Context(), r.Image, m.Layout.file(name, diskFile), 1<<30))
+	must(image.Overlay(t.Context(), r.Image, m.Layout.File(name, state.DiskFile), 1<<30))
 	key, err := guest.EnsureKey(m.Layout.KeyFile(), "ccloudvm")
 	must(err)
 	config := vmtest.TinyUserData(key.PublicLine)
-	must(seed.Write(m.Layout.file(name, seedFile), seed.Seed{InstanceID: r.UUID, Hostname: name, UserData: []byte(config),
+	must(seed.Write(m.Layout.File(name, state.SeedFile), seed.Seed{InstanceID: r.UUID, Hostname: name, UserData: []byte(config),
 		NetworkConfig: network}))
-	must(m.save(r))
+	must(m.Layout.Save(r))
 	return r
 }
 
@@ -98,7 +99,7 @@ func TestArm64BootsByUEFI(t *testing.T) {
 // paused stops a guest and lets it go on, as a full disk of the host does.
 func paused(t *testing.T, m *Manager, name string) {
 	t.Helper()
-	monitor, err := qemu.Dial(t.Context(), m.socket(name, commandSocket))
+	monitor, err := qemu.Dial(t.Context(), m.Layout.Socket(name, state.CommandSocket))
 	require.NoError(t, err)
 	defer monitor.Close()
 	require.NoError(t, errors.Join(monitor.Pause(t.Context()), monitor.Continue(t.Context())))
@@ -115,7 +116,7 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 		t.Helper()
 		require.NoError(t, err)
 	}
-	state := func(want ccloudvm.State) {
+	expect := func(want ccloudvm.State) {
 		t.Helper()
 		if i, err := m.Get(ctx, "vm"); err != nil || i.State != want {
 			t.Fatalf("the instance is %s (%s), %v; want %s", i.State, i.Reason, err, want)
@@ -123,10 +124,10 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	}
 
 	// The tiny guest has no findmnt.
-	if _, err := m.Edit(ctx, "vm", Overrides{DiskGiB: 2}, Removal{}); !errors.Is(err, ccloudvm.ErrGuest) || !strings.Contains(err.Error(), "findmnt") {
+	if _, err := m.Edit(ctx, "vm", state.Overrides{DiskGiB: 2}, Removal{}); !errors.Is(err, ccloudvm.ErrGuest) || !strings.Contains(err.Error(), "findmnt") {
 		t.Errorf("a file system that cannot grow: %v", err)
 	}
-	later, err := m.Edit(ctx, "vm", Overrides{CPUs: 2, Ports: []ccloudvm.Port{{Host: 18080, Guest: 80}}}, Removal{})
+	later, err := m.Edit(ctx, "vm", state.Overrides{CPUs: 2, Ports: []ccloudvm.Port{{Host: 18080, Guest: 80}}}, Removal{})
 	must(err)
 	if !slices.Equal(later, []string{"CPUs"}) {
 		t.Errorf("an edit while it runs leaves %q for later", later)
@@ -134,7 +135,7 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	if got := inside(t, m, "vm", "cat /sys/block/vda/size"); got != "4194304" {
 		t.Errorf("the disk has %s sectors, want 2 GiB", got)
 	}
-	r, err := m.load("vm")
+	r, err := m.Layout.Load("vm")
 	must(err)
 	listens := func() bool {
 		conn, err := net.Dial("tcp", netip.AddrPortFrom(r.Address, 18080).String())
@@ -146,7 +147,7 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	if !listens() {
 		t.Error("the port that was added is closed")
 	}
-	if _, err := m.Edit(ctx, "vm", Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: 18080}}}); err != nil || listens() {
+	if _, err := m.Edit(ctx, "vm", state.Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: 18080}}}); err != nil || listens() {
 		t.Errorf("a port that was removed: %v, or it is still open", err)
 	}
 
@@ -162,13 +163,13 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	inside(t, m, "vm", "echo after > /root/file; echo kept > /tmp/memory; date -u -s @1000000000")
 
 	must(m.Suspend(ctx, "vm"))
-	state(ccloudvm.StateSuspended)
-	if _, err := m.Start(ctx, "vm", Overrides{MemMiB: 256}, nil); err == nil || !strings.Contains(err.Error(), "resume it first") {
+	expect(ccloudvm.StateSuspended)
+	if _, err := m.Start(ctx, "vm", state.Overrides{MemMiB: 256}, nil); err == nil || !strings.Contains(err.Error(), "resume it first") {
 		t.Errorf("start with more memory: %v", err)
 	}
-	_, err = m.Start(ctx, "vm", Overrides{}, nil)
+	_, err = m.Start(ctx, "vm", state.Overrides{}, nil)
 	must(err)
-	state(ccloudvm.StateRunning)
+	expect(ccloudvm.StateRunning)
 	if got := inside(t, m, "vm", "cat /tmp/memory; [ $(date +%s) -gt 1500000000 ] || date"); got != "kept" {
 		t.Errorf("the guest that was resumed has %q", got)
 	}
@@ -178,22 +179,22 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	inside(t, m, "vm", "until [ $(date +%s) -gt 1500000000 ]; do sleep 1; done")
 
 	must(m.Suspend(ctx, "vm"))
-	must(os.Truncate(m.Layout.file("vm", memoryFile), 1<<20))
-	if _, err := m.Start(ctx, "vm", Overrides{}, nil); err == nil || !strings.Contains(err.Error(), "`ccloudvm quit vm`") {
+	must(os.Truncate(m.Layout.File("vm", state.MemoryFile), 1<<20))
+	if _, err := m.Start(ctx, "vm", state.Overrides{}, nil); err == nil || !strings.Contains(err.Error(), "`ccloudvm quit vm`") {
 		t.Errorf("resume with a damaged memory: %v", err)
 	}
-	state(ccloudvm.StateSuspended)
+	expect(ccloudvm.StateSuspended)
 	if how, err := m.Quit(ctx, "vm"); err != nil || how == qemu.WasOff {
 		t.Errorf("quit: %s, %v", how, err)
 	}
-	state(ccloudvm.StateStopped)
+	expect(ccloudvm.StateStopped)
 
 	must(m.RestoreSnapshot(ctx, "vm", first))
 	must(m.DeleteSnapshot(ctx, "vm", first))
 	if list, err := m.Snapshots(ctx, "vm"); err != nil || len(list) > 0 {
 		t.Errorf("snapshots after the only one was deleted: %v, %v", list, err)
 	}
-	_, err = m.Start(ctx, "vm", Overrides{}, nil)
+	_, err = m.Start(ctx, "vm", state.Overrides{}, nil)
 	must(err)
 	if got := inside(t, m, "vm", "cat /root/file; grep -c processor /proc/cpuinfo"); got != "before\n2" {
 		t.Errorf("after the snapshot was restored: %q", got)
@@ -203,7 +204,7 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	if how, err := m.Stop(ctx, "vm", 5*time.Minute); err != nil || how != qemu.PowerOff {
 		t.Errorf("stop of a suspended guest: %s, %v", how, err)
 	}
-	state(ccloudvm.StateStopped)
+	expect(ccloudvm.StateStopped)
 }
 
 // inside runs a shell script in the guest and returns what it prints.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
@@ -30,7 +31,7 @@ func checkoutMount(mounts []ccloudvm.Mount) (ccloudvm.Mount, bool) {
 
 // CheckUnnamed refuses a `create ciao` without a name if the checkout's project has that VM.
 // program is the word that starts ccloudvm, for the message.
-func CheckUnnamed(ctx context.Context, m *instance.Manager, req instance.CreateRequest, program string) error {
+func CheckUnnamed(ctx context.Context, m *instance.Manager, req state.CreateRequest, program string) error {
 	if _, other := checkoutMount(req.Overrides.Mounts); other || req.Workload != ciaoWorkload || req.Name != "" {
 		return nil
 	}
@@ -47,11 +48,11 @@ func CheckUnnamed(ctx context.Context, m *instance.Manager, req instance.CreateR
 
 // created returns the oldest VM that `create ciao` made for the directory, or nil if the project
 // has VMs of its own.
-func (p *Project) created() (oldest *instance.Record) {
+func (p *Project) created() (oldest *state.Record) {
 	if len(p.vms) > 0 {
 		return nil
 	}
-	names, _ := p.m.Names() // Find has reported any error
+	names, _ := p.m.Layout.Names() // Find has reported any error
 	for _, name := range names {
 		r, err := p.m.Record(name)
 		if err != nil || r.Project != nil || r.Throwaway != nil || r.Workload != ciaoWorkload {
@@ -74,7 +75,7 @@ func (m machine) isCheckout() bool {
 // nameFor returns the name that `create ciao` would give a checkout's VM. For other machines, or if
 // it is taken, the result is empty, and the VM is named after the directory.
 func (p *Project) nameFor(m machine) string {
-	if names, _ := p.m.Names(); m.isCheckout() && !slices.Contains(names, ciaoWorkload) {
+	if names, _ := p.m.Layout.Names(); m.isCheckout() && !slices.Contains(names, ciaoWorkload) {
 		return ciaoWorkload
 	}
 	return ""
@@ -91,7 +92,7 @@ func (p *Project) linkCreated(ctx context.Context, m machine, o Options) error {
 		return refuse(ccloudvm.ErrState, "this checkout's VM %s is not set up yet: wait for its creation, or continue it with %s", r.Name, r.ResumeCommand())
 	}
 	o.Say("Using %s, which was created for this checkout.", r.Name)
-	return p.m.Amend(ctx, r.Name, func(r *instance.Record) {
+	return p.m.Amend(ctx, r.Name, func(r *state.Record) {
 		link := m.link
 		// The guest has nothing yet that the file adds to the workload.
 		link.Binds, link.Config = nil, new(workload.Workload).ConfigDigest()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/create"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -24,11 +24,11 @@ func newCheckout(t *testing.T) *fixture {
 
 func TestUpUsesTheVMOfCreateCiao(t *testing.T) {
 	f := newCheckout(t)
-	req := instance.CreateRequest{Workload: "ciao", Accelerator: "tcg", Keep: true, Overrides: instance.Overrides{MemMiB: 600, CPUs: 1}}
+	req := state.CreateRequest{Workload: "ciao", Accelerator: "tcg", Keep: true, Overrides: state.Overrides{MemMiB: 600, CPUs: 1}}
 	_, err := create.Instance(t.Context(), f.m, req, nil)
 	f.says(fmt.Sprint(err), launched)
 	f.says(f.up(deny), "create --resume ciao")
-	require.NoError(t, f.m.Amend(t.Context(), "ciao", func(r *instance.Record) { r.Complete, r.Failure = true, "" }))
+	require.NoError(t, f.m.Amend(t.Context(), "ciao", func(r *state.Record) { r.Complete, r.Failure = true, "" }))
 	if names, err := f.project().Names(); !slices.Equal(names, []string{"ciao"}) {
 		t.Errorf("before up, the project has %v, %v", names, err)
 	}
@@ -37,7 +37,7 @@ func TestUpUsesTheVMOfCreateCiao(t *testing.T) {
 			t.Errorf("up said: %s", said)
 		}
 	}
-	if names, _ := f.m.Names(); len(names) != 1 || f.project().vm("").Spec.VM.MemMiB != 600 {
+	if names, _ := f.m.Layout.Names(); len(names) != 1 || f.project().vm("").Spec.VM.MemMiB != 600 {
 		t.Errorf("the VMs are %v, want only ciao, with its own size", names)
 	}
 }
@@ -45,9 +45,9 @@ func TestUpUsesTheVMOfCreateCiao(t *testing.T) {
 func TestCreateCiaoAfterUpNeedsAName(t *testing.T) {
 	f := newCheckout(t)
 	f.says(f.up(deny), launched)
-	err := CheckUnnamed(t.Context(), f.m, instance.CreateRequest{Workload: "ciao"}, "ccloudvm")
+	err := CheckUnnamed(t.Context(), f.m, state.CreateRequest{Workload: "ciao"}, "ccloudvm")
 	if !errors.Is(err, ccloudvm.ErrExists) || !strings.Contains(err.Error(), "the VM ciao:") {
 		t.Errorf("without a name: %v", err)
 	}
-	require.NoError(t, CheckUnnamed(t.Context(), f.m, instance.CreateRequest{Workload: "ciao", Name: "second"}, "ccloudvm"))
+	require.NoError(t, CheckUnnamed(t.Context(), f.m, state.CreateRequest{Workload: "ciao", Name: "second"}, "ccloudvm"))
 }

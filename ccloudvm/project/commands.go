@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/templates"
@@ -111,7 +112,7 @@ var errUnbound = errors.New("a guest_only directory is not mounted")
 
 // run checks the bind mounts, stops the servers that are no longer among the commands, and runs the
 // commands. It takes one SSH session.
-func (vm *VM) run(ctx context.Context, binds []instance.Bind, o Options) error {
+func (vm *VM) run(ctx context.Context, binds []state.Bind, o Options) error {
 	begin := []string{"begin", vm.Name, strconv.Itoa(int(vm.patience.Seconds())), strconv.Itoa(int(vm.firstURLPatience().Seconds()))}
 	var calls []string
 	for _, b := range binds {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -116,7 +116,7 @@ func TestUpStopsTheCommandOfAKilledUp(t *testing.T) {
 
 func TestLostGuestOnlyMountIsNoticedFirst(t *testing.T) {
 	s := newShell(t)
-	binds := []instance.Bind{{From: guestOnlyDir + "/a", To: s.home}}
+	binds := []state.Bind{{From: guestOnlyDir + "/a", To: s.home}}
 	s.says(s.vm("false").run(t.Context(), binds, s.options(io.Discard)), errUnbound.Error())
 }
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -94,7 +94,7 @@ func TestConsentIsForOneTarget(t *testing.T) {
 
 	require.NoError(t, os.Rename(f.home+"/outside", f.home+"/other"))
 	require.NoError(t, os.Symlink("other", f.home+"/outside"))
-	_, err := f.m.Start(t.Context(), "my-app", instance.Overrides{}, nil)
+	_, err := f.m.Start(t.Context(), "my-app", state.Overrides{}, nil)
 	f.says(err, "replaced by a symbolic link")
 	f.says(f.up(deny), `asked to read and write the directory "~/other"`)
 	f.says(f.up(allow), launched)

@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // CheckoutToCopy returns the top of the checkout that contains a directory.
@@ -56,11 +57,11 @@ func (m *machine) placeCopy(top string) {
 }
 
 // followCopy repairs the git remote, because the checkout or this program may have moved.
-func (p *Project) followCopy(ctx context.Context, r *instance.Record) (err error) {
+func (p *Project) followCopy(ctx context.Context, r *state.Record) (err error) {
 	if r.Copy == nil {
 		return nil
 	}
-	locked := p.m.Amend(ctx, r.Name, func(r *instance.Record) {
+	locked := p.m.Amend(ctx, r.Name, func(r *state.Record) {
 		r.Copy.Dir = p.copied
 		err = p.m.RegisterRemote(ctx, r)
 	})

@@ -8,7 +8,9 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // equip gives a running guest its bind mounts, and the packages and tools that have changed since
@@ -35,16 +37,16 @@ func (p *Project) equip(ctx context.Context, vm *VM, packages []string, o Option
 	if err := vm.stopServers(ctx, o); err != nil {
 		return err
 	}
-	if err := instance.SetBinds(ctx, client, r.User, r.Project.Binds); err != nil {
+	if err := guestos.SetBinds(ctx, client, r.User, r.Project.Binds); err != nil {
 		return err
 	}
-	return p.m.Amend(ctx, r.Name, func(r *instance.Record) { r.Project.Pending = false })
+	return p.m.Amend(ctx, r.Name, func(r *state.Record) { r.Project.Pending = false })
 }
 
 // RestoreGuestOnly mounts the guest_only directories again if one is no longer mounted, and reports
 // whether it did. The guest's kernel detaches such a mount when the host removes the directory
 // beneath it, as `git clean` does.
-func RestoreGuestOnly(ctx context.Context, client *guest.Client, r *instance.Record) (bool, error) {
+func RestoreGuestOnly(ctx context.Context, client *guest.Client, r *state.Record) (bool, error) {
 	if len(GuestOnly(r)) == 0 || !r.Complete || r.Project.Pending || r.Orphaned() != "" {
 		return false, nil
 	}
@@ -59,13 +61,13 @@ func RestoreGuestOnly(ctx context.Context, client *guest.Client, r *instance.Rec
 	if err := client.Run(ctx, guest.Command{Argv: check}); !errors.As(err, new(*guest.ExitError)) {
 		return false, nil // the user's command reports a lost connection
 	}
-	return true, instance.SetBinds(ctx, client, r.User, r.Project.Binds)
+	return true, guestos.SetBinds(ctx, client, r.User, r.Project.Binds)
 }
 
-func install(ctx context.Context, client *guest.Client, r *instance.Record, packages []string, o Options) error {
+func install(ctx context.Context, client *guest.Client, r *state.Record, packages []string, o Options) error {
 	if len(packages) > 0 {
 		o.Say("%s: installing what is missing of %s", r.Name, strings.Join(packages, ", "))
-		if _, err := instance.AsRoot(ctx, client, "packages.sh", nil, packages...); err != nil {
+		if _, err := guestos.AsRoot(ctx, client, "packages.sh", nil, packages...); err != nil {
 			return ccloudvm.GuestError(err, "cannot install the packages of %s in %s: %v", File, r.Name, err)
 		}
 	}
@@ -73,5 +75,5 @@ func install(ctx context.Context, client *guest.Client, r *instance.Record, pack
 		return nil
 	}
 	o.Say("%s: installing what is missing of %s", r.Name, strings.Join(append([]string{"mise"}, r.Spec.Tools.List()...), ", "))
-	return instance.InstallTools(ctx, client, r.Spec.Tools)
+	return guestos.InstallTools(ctx, client, r.Spec.Tools)
 }

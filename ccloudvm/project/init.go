@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/detect"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/sudo"
 )
 
@@ -102,7 +103,7 @@ func (p *Project) detectMissingFile(o Options) error {
 		return nil
 	}
 	// A branch without the file must not strip a VM of what the file gave it.
-	if i := slices.IndexFunc(p.vms, func(r *instance.Record) bool { return r.Project.Detected == "" }); i >= 0 {
+	if i := slices.IndexFunc(p.vms, func(r *state.Record) bool { return r.Project.Detected == "" }); i >= 0 {
 		return refuse(ccloudvm.ErrNotFound, "%s was made from a %s that is no longer in %s: restore it, or write one with `ccloudvm init`", p.vms[i].Name, File, p.Dir)
 	}
 	found, err := p.detect(false)

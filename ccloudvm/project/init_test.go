@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -44,7 +44,7 @@ func TestProjectWithoutAFileFollowsItsRepository(t *testing.T) {
 	if said := f.stopped().up(deny); strings.Contains(said, "inherits") {
 		t.Errorf("an unchanged file is printed again: %s", said)
 	}
-	require.NoError(t, f.m.Amend(t.Context(), "my-app", func(r *instance.Record) { r.Project.Localhost[3000] = 3001 }))
+	require.NoError(t, f.m.Amend(t.Context(), "my-app", func(r *state.Record) { r.Project.Localhost[3000] = 3001 }))
 	f.write("my app/.nvmrc", "v22\r\n")
 	f.write("my app/package.json", "{}")
 	f.write("my app/data/stray", "it must not hide the database")

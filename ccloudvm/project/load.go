@@ -14,7 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
@@ -28,7 +28,7 @@ const (
 // machine is a VM as the project file describes it.
 type machine struct {
 	workload.Machine
-	link    instance.Project
+	link    state.Project
 	workDir string // the project's directory in the guest
 }
 
@@ -60,7 +60,7 @@ func (p *Project) load(ctx context.Context, ask func([]string) error) ([]machine
 	for i, l := range loaded {
 		m, spec := &machines[i], &l.Workload.Spec
 		m.Machine = l
-		m.link = instance.Project{Dir: p.Dir, DirID: p.id, GuestDir: p.Dir, Machine: l.Name, Config: l.Workload.ConfigDigest()}
+		m.link = state.Project{Dir: p.Dir, DirID: p.id, GuestDir: p.Dir, Machine: l.Name, Config: l.Workload.ConfigDigest()}
 		m.link.Detected, m.link.DevContainer, m.link.HostShare = detected, l.DevContainer, ws.HostShare
 		if l.Localhost != nil && *l.Localhost {
 			m.link.Localhost = forward.Localhost{}
@@ -74,7 +74,7 @@ func (p *Project) load(ctx context.Context, ask func([]string) error) ([]machine
 		if err := resolvePaths(spec, p.Dir); err != nil {
 			return nil, err
 		}
-		if err := (instance.Overrides{}).Apply(l.Workload, ws.User); err != nil {
+		if err := (state.Overrides{}).Apply(l.Workload, ws.User); err != nil {
 			return nil, err
 		}
 		for _, name := range l.GuestOnly {
@@ -170,13 +170,13 @@ func (m *machine) placeMounts() {
 	}
 	m.workDir = vm.Mounts[at].InGuest()
 	for _, name := range distinct(m.GuestOnly) { // parents first
-		m.link.Binds = append(m.link.Binds, instance.Bind{From: filepath.Join(guestOnlyDir, url.PathEscape(name)), To: filepath.Join(m.workDir, name)})
+		m.link.Binds = append(m.link.Binds, state.Bind{From: filepath.Join(guestOnlyDir, url.PathEscape(name)), To: filepath.Join(m.workDir, name)})
 	}
 	var shared []ccloudvm.Mount
 	for _, mount := range vm.Mounts {
 		if rest, below := strings.CutPrefix(mount.Path, dir+"/"); below {
 			from := filepath.Join(m.workDir, rest)
-			m.link.Binds = append(m.link.Binds, instance.Bind{From: from, To: cmp.Or(mount.GuestPath, from), ReadOnly: mount.ReadOnly})
+			m.link.Binds = append(m.link.Binds, state.Bind{From: from, To: cmp.Or(mount.GuestPath, from), ReadOnly: mount.ReadOnly})
 		} else {
 			shared = append(shared, mount)
 		}
@@ -185,7 +185,7 @@ func (m *machine) placeMounts() {
 }
 
 // GuestOnly returns the directories of a project that exist only on the disk of its VM.
-func GuestOnly(r *instance.Record) (names []string) {
+func GuestOnly(r *state.Record) (names []string) {
 	if r.Project == nil {
 		return nil
 	}

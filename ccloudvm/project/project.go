@@ -19,6 +19,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -33,7 +34,7 @@ type Project struct {
 
 	id     string
 	m      *instance.Manager
-	vms    []*instance.Record
+	vms    []*state.Record
 	former []string // VMs of an earlier directory at this path
 
 	copied   string // the top of the checkout, if the VMs have a copy of it instead of a mount
@@ -77,8 +78,8 @@ func Find(m *instance.Manager) (*Project, error) {
 }
 
 // records returns the readable records of all projects' VMs.
-func records(m *instance.Manager) (all []*instance.Record, err error) {
-	names, err := m.Names()
+func records(m *instance.Manager) (all []*state.Record, err error) {
+	names, err := m.Layout.Names()
 	for _, name := range names {
 		if r, err := m.Record(name); err == nil && r.Project != nil && r.Throwaway == nil {
 			all = append(all, r)
@@ -87,7 +88,7 @@ func records(m *instance.Manager) (all []*instance.Record, err error) {
 	return all, err
 }
 
-func (p *Project) claim(all []*instance.Record) {
+func (p *Project) claim(all []*state.Record) {
 	p.vms, p.former = nil, nil
 	for _, r := range all {
 		// A file system snapshot has the same identity, so it is a move only if the original is
@@ -113,7 +114,7 @@ func identify(dir string) string {
 	return fmt.Sprintf("%d-%d.%09d", s.Ino, s.Btime.Sec, s.Btime.Nsec)
 }
 
-func (p *Project) vm(machine string) *instance.Record {
+func (p *Project) vm(machine string) *state.Record {
 	for _, r := range p.vms {
 		if r.Project.Machine == machine {
 			return r
@@ -142,7 +143,7 @@ func (p *Project) Names() (names []string, err error) {
 // unreadable returns an error if the record of any VM exists but cannot be read. Only the record
 // names a VM's project, so that VM could belong to this one.
 func (p *Project) unreadable() error {
-	names, _ := p.m.Names() // Find has reported any error
+	names, _ := p.m.Layout.Names() // Find has reported any error
 	for _, name := range names {
 		if _, err := p.m.Record(name); errors.Is(err, ccloudvm.ErrState) && !errors.Is(err, os.ErrNotExist) {
 			return err
@@ -168,7 +169,7 @@ func (p *Project) hasProjectKey() bool { return projectKey.MatchString(readIn(p.
 func Current(m *instance.Manager) (*Project, error) {
 	p, err := Find(m)
 	if p == nil && err == nil {
-		if all, _ := records(m); slices.ContainsFunc(all, func(r *instance.Record) bool { return r.Project.Detected != "" }) {
+		if all, _ := records(m); slices.ContainsFunc(all, func(r *state.Record) bool { return r.Project.Detected != "" }) {
 			p, _ = FindOrDetect(m) // the working directory may be gone
 		}
 		return p, nil

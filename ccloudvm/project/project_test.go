@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -39,7 +40,7 @@ func newFixture(t *testing.T, text string) *fixture {
 	embedded, err := fs.Sub(workloads.Files, "ccloudvm")
 	require.NoError(t, err)
 	f := &fixture{t, &instance.Manager{
-		Layout:    instance.Layout{State: home + "/state", Cache: home + "/cache"},
+		Layout:    state.Layout{State: home + "/state", Cache: home + "/cache"},
 		Workloads: workload.Finder{Embedded: embedded, Dirs: []string{home + "/outside"}},
 		Caller:    instance.Caller{User: "me", UID: 54329, Home: home, WorkDir: home + "/my app", Getenv: func(string) string { return "" }},
 		Images:    vmtest.EmptyDisks{Dir: home},
@@ -51,7 +52,7 @@ func newFixture(t *testing.T, text string) *fixture {
 	f.write("my app/sub/base.yaml", "version: 1\n")
 	f.edit(text)
 	t.Cleanup(func() {
-		names, _ := f.m.Names()
+		names, _ := f.m.Layout.Names()
 		for _, name := range names {
 			require.NoError(t, f.m.Delete(context.Background(), name))
 		}
@@ -88,7 +89,7 @@ const launched = "exited immediately"
 // up returns what Up said, and its error.
 func (f *fixture) up(ask func([]string) error, adopt ...string) (said string) {
 	_, err := f.project().Up(f.Context(), Options{
-		Request: instance.CreateRequest{Accelerator: "tcg"}, Ask: ask, Adopt: adopt,
+		Request: state.CreateRequest{Accelerator: "tcg"}, Ask: ask, Adopt: adopt,
 		Offer: func(request string, _ bool) bool { return ask([]string{request}) == nil },
 		Say:   func(format string, args ...any) { said += fmt.Sprintf(format+"\n", args...) },
 		Show:  func(work func(instance.Report) (ccloudvm.Instance, error)) error { _, err := work(nil); return err },
@@ -100,11 +101,11 @@ func (f *fixture) up(ask func([]string) error, adopt ...string) (said string) {
 func (f *fixture) stopped() *fixture {
 	require.QEMU(f)
 	f.says(f.up(allow), launched)
-	require.NoError(f, f.m.Amend(f.Context(), "my-app", func(r *instance.Record) { r.Complete, r.Failure = true, "" }))
+	require.NoError(f, f.m.Amend(f.Context(), "my-app", func(r *state.Record) { r.Complete, r.Failure = true, "" }))
 	return f
 }
 
-func (f *fixture) record() *instance.Record {
+func (f *fixture) record() *state.Record {
 	r, err := f.m.Record("my-app")
 	require.NoError(f, err)
 	return r
@@ -131,8 +132,8 @@ func TestRepeatedAndParallelUpsMakeOneVM(t *testing.T) {
 		group.Go(func() { f.says(f.up(deny), "continue with `ccloudvm up`") })
 	}
 	group.Wait()
-	f.says(fmt.Sprint(f.m.Names()), "[my-app]")
-	_, err := create.Resume(t.Context(), f.m, "my-app", instance.CreateRequest{}, nil) // it would trust the file
+	f.says(fmt.Sprint(f.m.Layout.Names()), "[my-app]")
+	_, err := create.Resume(t.Context(), f.m, "my-app", state.CreateRequest{}, nil) // it would trust the file
 	f.says(err, "belongs to a project")
 }
 
@@ -172,7 +173,7 @@ func TestUnreadableRecordIsNotAMissingVM(t *testing.T) {
 
 func TestOnlyInstanceIsTheDefaultUntilTheFirstUp(t *testing.T) {
 	f := newFixture(t, "wrong: key")
-	draft, err := f.m.Reserve(t.Context(), &instance.Record{Name: "plain"})
+	draft, err := f.m.Reserve(t.Context(), &state.Record{Name: "plain"})
 	require.NoError(t, err)
 	draft.Close()
 	f.resolves("my app", "", "plain <nil>")
@@ -185,7 +186,7 @@ func TestOnlyInstanceIsTheDefaultUntilTheFirstUp(t *testing.T) {
 
 func TestEditsKeepTheVM(t *testing.T) {
 	f := newFixture(t, "vm: {ports: [{host: 8001, guest: 1}]}").stopped()
-	_, err := f.m.Edit(t.Context(), "my-app", instance.Overrides{MemMiB: 256, Ports: []ccloudvm.Port{{Host: 8002, Guest: 2}}}, instance.Removal{})
+	_, err := f.m.Edit(t.Context(), "my-app", state.Overrides{MemMiB: 256, Ports: []ccloudvm.Port{{Host: 8002, Guest: 2}}}, instance.Removal{})
 	require.NoError(t, err)
 	before := f.record()
 	f.edit("vm:\n  cpus: 2\n  disc_gib: 20")
@@ -210,7 +211,7 @@ func TestMachines(t *testing.T) {
 		m := machines[i]
 		spec := m.link.Applied
 		f.says(fmt.Sprintln(m.Name, m.Up, spec.VM.CPUs, spec.BaseImage, spec.VM.Networks), want+" ["+machines[0].link.Network+"]")
-		draft, err := f.m.Reserve(t.Context(), &instance.Record{Spec: spec, Project: &m.link})
+		draft, err := f.m.Reserve(t.Context(), &state.Record{Spec: spec, Project: &m.link})
 		require.NoError(t, err)
 		draft.Close()
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // chooseEgress stores the project's allow-list, and sets it in each machine's workload. Without
@@ -65,7 +66,7 @@ func (p *Project) applyEgress(ctx context.Context, list ccloudvm.Egress, o Optio
 			o.Say("%s gets the egress setting %q when `ccloudvm up` next boots it.", r.Name, list)
 			continue
 		}
-		if err := p.m.Amend(ctx, r.Name, func(r *instance.Record) { r.Spec.VM.Egress = list }); err != nil {
+		if err := p.m.Amend(ctx, r.Name, func(r *state.Record) { r.Spec.VM.Egress = list }); err != nil {
 			return err
 		}
 		o.Say("The egress allow-list of %s is now %s.", r.Name, list)
@@ -85,9 +86,9 @@ func (p *Project) Secrets() (all []egress.Secret) {
 // runs.
 func (p *Project) bindSecrets(ctx context.Context, name string, secrets []egress.Secret) error {
 	if i, err := p.m.Get(ctx, name); err == nil && i.State == ccloudvm.StateSuspended {
-		return p.m.Amend(ctx, name, func(r *instance.Record) { r.Bind(secrets) })
+		return p.m.Amend(ctx, name, func(r *state.Record) { r.Bind(secrets) })
 	}
-	_, err := p.m.Edit(ctx, name, instance.Overrides{Secrets: secrets}, instance.Removal{})
+	_, err := p.m.Edit(ctx, name, state.Overrides{Secrets: secrets}, instance.Removal{})
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -33,7 +34,7 @@ func TestFileCannotWidenItsAllowList(t *testing.T) {
 		f.m.Caller.WorkDir = f.home + "/my app"
 	}
 	tryEdits()
-	_, err := f.m.Edit(t.Context(), "my-app", instance.Overrides{Egress: ccloudvm.Egress{"mine.test"}}, instance.Removal{})
+	_, err := f.m.Edit(t.Context(), "my-app", state.Overrides{Egress: ccloudvm.Egress{"mine.test"}}, instance.Removal{})
 	require.NoError(t, err)
 	require.NoError(t, f.m.Delete(t.Context(), "my-app"))
 	tryEdits()

@@ -14,13 +14,15 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // Options connect [Project.Up] to the user.
 type Options struct {
 	// Request says how new VMs are created. The project supplies the workload.
-	Request instance.CreateRequest
+	Request state.CreateRequest
 	// Adopt names the VMs that this project takes over from other directories.
 	Adopt []string
 	// Restart restarts the servers and Compose's containers.
@@ -42,7 +44,7 @@ type Options struct {
 }
 
 // stepLimit bounds a command, an installation and the wait for another up.
-const stepLimit = instance.SetUpLimit
+const stepLimit = state.SetUpLimit
 
 func limited(ctx context.Context, what string) (context.Context, context.CancelFunc) {
 	limit := instance.Limit(ctx, stepLimit)
@@ -183,7 +185,7 @@ func (p *Project) runCommands(ctx context.Context, vm *VM, m machine, hosts []st
 			return err
 		}
 		defer client.Close()
-		if _, err := instance.AsRoot(ctx, client, "machines.sh", nil, hosts...); err != nil {
+		if _, err := guestos.AsRoot(ctx, client, "machines.sh", nil, hosts...); err != nil {
 			return ccloudvm.GuestError(err, "cannot write /etc/hosts in %s: %v", vm.Name, err)
 		}
 	}

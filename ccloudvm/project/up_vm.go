@@ -12,10 +12,11 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // bringUp creates, changes and starts one VM.
-func (p *Project) bringUp(ctx context.Context, m machine, o Options) (r *instance.Record, vm VM, err error) {
+func (p *Project) bringUp(ctx context.Context, m machine, o Options) (r *state.Record, vm VM, err error) {
 	r = p.vm(m.Name)
 	fresh := r == nil || !r.Complete
 	if fresh {
@@ -60,7 +61,7 @@ func (p *Project) bringUp(ctx context.Context, m machine, o Options) (r *instanc
 }
 
 // create creates a VM, or continues the creation of the unfinished VM begun, if it is not nil.
-func (p *Project) create(ctx context.Context, begun *instance.Record, m machine, o Options) (*instance.Record, error) {
+func (p *Project) create(ctx context.Context, begun *state.Record, m machine, o Options) (*state.Record, error) {
 	req := o.Request
 	req.Workload, req.Loaded, req.Project, req.Copy = m.Workload.Spec.Inherits, m.Workload, &m.link, p.copied
 	req.Keep = req.Keep || req.Throwaway == nil
@@ -81,7 +82,7 @@ func (p *Project) create(ctx context.Context, begun *instance.Record, m machine,
 }
 
 // sayUnapplied warns about the settings of the file that the VM does not get.
-func sayUnapplied(r *instance.Record, m machine, o Options) {
+func sayUnapplied(r *state.Record, m machine, o Options) {
 	old, wanted := r.Project.Applied, m.link.Applied
 	keys := needsNewVM(r.Spec, wanted)
 	if r.Project.Config != m.link.Config {
@@ -107,8 +108,8 @@ func sayUnapplied(r *instance.Record, m machine, o Options) {
 
 // change stores the edits of the file in the record, and applies them to the machine. It stops a
 // machine that cannot get them while it runs.
-func (p *Project) change(ctx context.Context, r *instance.Record, m machine, o Options) error {
-	edit := func(r *instance.Record) {
+func (p *Project) change(ctx context.Context, r *state.Record, m machine, o Options) error {
+	edit := func(r *state.Record) {
 		old, link := r.Project, m.link
 		link.Config, link.Starting = old.Config, old.Starting
 		link.Pending = old.Pending || !slices.Equal(old.Binds, link.Binds) || !slices.Equal(old.Applied.Packages, link.Applied.Packages)
@@ -182,11 +183,11 @@ func (p *Project) start(ctx context.Context, name string, o Options) (started bo
 		return false, err
 	}
 	note := func(starting bool) error {
-		return p.m.Amend(ctx, name, func(r *instance.Record) { r.Project.Starting = starting })
+		return p.m.Amend(ctx, name, func(r *state.Record) { r.Project.Starting = starting })
 	}
 	live := i.State == ccloudvm.StateRunning || i.State == ccloudvm.StateUnresponsive
 	if live && !running { // it is paused or has no supervisor, and its servers are still there
-		if _, err := p.m.Start(ctx, name, instance.Overrides{}, nil); err != nil {
+		if _, err := p.m.Start(ctx, name, state.Overrides{}, nil); err != nil {
 			return false, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: name + ": " + i.Reason}
 		}
 		if !r.Project.Starting {
@@ -200,7 +201,7 @@ func (p *Project) start(ctx context.Context, name string, o Options) (started bo
 		if live {
 			return i, p.m.FinishStart(ctx, name, report)
 		}
-		return p.m.Start(ctx, name, instance.Overrides{}, report)
+		return p.m.Start(ctx, name, state.Overrides{}, report)
 	})
 	if err != nil {
 		return false, err

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -118,7 +118,7 @@ func (p *Project) keepOnLocalhost(ctx context.Context, name string, forwards []f
 	if maps.Equal(got, r.Project.Localhost) {
 		return nil
 	}
-	return p.m.Amend(ctx, name, func(r *instance.Record) { r.Project.Localhost = got })
+	return p.m.Amend(ctx, name, func(r *state.Record) { r.Project.Localhost = got })
 }
 
 // endpoints names the forwards. With the key localhost, a port that is forwarded from there appears

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -158,4 +159,14 @@ func (f *FakeGuest) Runs(text string) {
 	if out, err := f.Command(text).CombinedOutput(); err != nil {
 		f.t.Fatalf("%s: %v: %s", text, err, out)
 	}
+}
+
+// Connect logs in.
+func (f *FakeGuest) Connect() *guest.Client {
+	f.t.Helper()
+	address := netip.MustParseAddrPort(f.Listener.Addr().String())
+	client, err := guest.Wait(f.t.Context(), guest.Access{Address: address, User: "me", Key: f.Host.Signer, HostKey: f.Host.Signer.PublicKey()})
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() { client.Close() })
+	return client
 }

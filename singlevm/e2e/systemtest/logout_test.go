@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
-	devvm "github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -85,7 +85,7 @@ func sectorInstance(t *testing.T) string {
 	vmtest.PowerButtonSector(t, filepath.Join(directory, "sector"))
 	key, err := guest.GenerateKey("vm")
 	require.NoError(t, err)
-	record, err := json.Marshal(devvm.Record{
+	record, err := json.Marshal(state.Record{
 		Version: 1, Name: "vm", User: "owner", HostKey: key.PublicLine, Accelerator: "tcg", Complete: true,
 		Address: netip.MustParseAddr("127.0.0.2"), Image: image.Image{Disk: "/home/owner/sector", Format: "raw"},
 		Spec: ccloudvm.Spec{VM: ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}},

@@ -1,0 +1,50 @@
+package disks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
+)
+
+// layerUsers are the instances that need each layer, directly or below another one.
+func (s Store) layerUsers(names []string, layers []layer.Layer) (map[string][]string, error) {
+	below := map[string]string{}
+	for _, l := range layers {
+		below[l.Name] = l.Below
+	}
+	users := map[string][]string{}
+	for _, name := range names {
+		r, err := s.Layout.Load(name)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ccloudvm.ErrNotFound) { // it has no disk yet, or no more
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("cannot tell which layers are in use: %w", err)
+		}
+		for at := r.Layer; at != ""; at = below[at] {
+			users[at] = append(users[at], name)
+		}
+	}
+	return users, nil
+}
+
+// WithLayers runs work while no other process chooses, adds or removes a layer.
+func (s Store) WithLayers(ctx context.Context, work func(layer.Store) error) error {
+	return s.Layout.Allocate(ctx, func([]string) error { return work(s.Layout.Layers()) })
+}
+
+// SweepLayers removes the layers that are no longer worth keeping.
+func (s Store) SweepLayers(ctx context.Context) error {
+	return s.Layout.Allocate(ctx, func(names []string) error {
+		store := s.Layout.Layers()
+		users, err := s.layerUsers(names, store.List())
+		if err != nil {
+			return err
+		}
+		return store.Sweep(users)
+	})
+}

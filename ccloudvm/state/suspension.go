@@ -1,0 +1,44 @@
+package state
+
+import (
+	"errors"
+	"os"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+)
+
+// Suspension describes the machine that a suspended guest's memory belongs to. Its file is written
+// after the memory, and removed before the guest runs again and changes the disk.
+type Suspension struct {
+	Machine     string           `json:"machine"` // the exact type
+	Accelerator qemu.Accelerator `json:"accelerator"`
+	Features    []string         `json:"features,omitempty"` // see hostFeatures
+	// as the machine was started, without later edits
+	VM     ccloudvm.VM      `json:"vm"`
+	Shares []ccloudvm.Share `json:"shares"`
+	At     time.Time        `json:"at"`
+	// the memory is, or once was, that of another instance (qemu.Machine.FormerNetwork)
+	Woken     bool `json:"woken,omitempty"`
+	VGA       bool `json:"vga,omitempty"`        // as in Run
+	FreePages bool `json:"free_pages,omitempty"` // as in Run
+}
+
+func (l Layout) Suspension(name string) (s Suspension, suspended bool) {
+	err := ReadJSON(l.File(name, SuspendedFile), &s)
+	return s, err == nil
+}
+
+// Forget removes a suspended guest's memory.
+func (l Layout) Forget(name string) error {
+	for _, file := range []string{SuspendedFile, MemoryFile} {
+		if err := os.Remove(l.File(name, file)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// StateLimit is how long a guest's memory may take to save or load, at 20 MiB/s.
+func StateLimit(mib int) time.Duration { return time.Minute + time.Duration(mib)*50*time.Millisecond }

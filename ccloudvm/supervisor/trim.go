@@ -1,0 +1,28 @@
+package supervisor
+
+import (
+	"context"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// trimEvery is for file systems that cannot turn on discard while they are mounted, such as XFS.
+const trimEvery = time.Hour
+
+// trim is the service that keeps deleted data out of the disk file.
+func (s *supervisor) trim(ctx context.Context, client *guest.Client) error {
+	for {
+		limited, cancel := context.WithTimeout(ctx, trimEvery)
+		_, err := guestos.AsRoot(limited, client, "trim.sh", nil)
+		cancel()
+		if err != nil && ctx.Err() == nil {
+			s.log.Info("cannot trim the guest's file system", "err", err)
+		}
+		if err != nil || wait.Sleep(ctx, trimEvery) != nil {
+			return nil
+		}
+	}
+}
