@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
@@ -89,6 +91,9 @@ func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli
 		if err != nil {
 			return err
 		}
+		for _, path := range guestos.IgnoredOverrides() {
+			c.say("warning: %s has no effect, because guestd has replaced that script: move your changes to a copy of a module in ccloudvm/guestd, and delete the file", path)
+		}
 		m.Disks().MigrateAll(run.Context)
 		m.Collect(run.Context)
 		return do(run, m)
@@ -99,8 +104,13 @@ func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli
 func (c *command) manager() (*instance.Manager, error) {
 	caller := instance.CallerOfProcess()
 	layout := state.DefaultLayout(os.Getenv, caller.Home)
+	if _, err := image.DefaultDir(); err != nil {
+		return nil, state.DirectoryError("cannot locate the image cache", errors.Unwrap(err))
+	}
 	store, err := image.Open("")
-	if err != nil {
+	if failure, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, state.DirectoryError("cannot create the image cache", failure)
+	} else if err != nil {
 		return nil, err
 	}
 	embedded, err := fs.Sub(workloads.Files, "ccloudvm")

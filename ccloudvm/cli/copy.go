@@ -132,7 +132,7 @@ func (c *command) copyAll(ctx context.Context, m *instance.Manager, transfers []
 	for _, t := range transfers {
 		name, err := m.Resolve(t.instance)
 		if err == nil && clients[name] == nil {
-			if clients[name], err = m.Enter(ctx, name); err == nil {
+			if clients[name], err = m.EnterSSH(ctx, name); err == nil {
 				defer clients[name].Close()
 			}
 		}

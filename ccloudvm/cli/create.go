@@ -128,7 +128,7 @@ func (c *command) made(ctx context.Context, m *instance.Manager, req state.Creat
 
 // creating shows the progress of a creation, and returns the instance's name.
 func (c *command) creating(ctx context.Context, m *instance.Manager, work func(*progress) (ccloudvm.Instance, error)) (string, error) {
-	show := newProgress(c.streams.Err)
+	show := newProgress(c.streams.Err, time.Now())
 	made, err := work(show)
 	show.close(err)
 	if err != nil {

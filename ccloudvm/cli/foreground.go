@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -25,8 +26,8 @@ func (c *command) foreground(ctx context.Context, m *instance.Manager, name stri
 		return err
 	}
 	m.AwaitFileEvents(ctx, name)
-	s.prepare = func(client *guest.Client) {
-		if restored, err := project.RestoreGuestOnly(ctx, client, r); err != nil {
+	s.prepare = func(g *guestos.Guest) {
+		if restored, err := project.RestoreGuestOnly(ctx, g, r); err != nil {
 			c.say("warning: %v; run `%s`", err, terminal.Printable(m.UpCommand(name)))
 		} else if restored {
 			c.say("ccloudvm: mounted the guest's own %s again; removing such a directory on the host does not empty it", guestOnlyData(m, name))

@@ -115,9 +115,12 @@ func (c *command) importImage() *cli.Command {
 
 // fetch gets an image with progress output, and prints the workload keys that select it.
 func (c *command) fetch(run *cli.Context, store *image.Store, request image.Request) error {
-	show := newProgress(c.streams.Err)
+	show := newProgress(c.streams.Err, time.Now())
 	show.event(instance.Event{Kind: instance.PhaseBegins, Text: "image", Time: time.Now()})
 	got, err := store.Ensure(run.Context, request, func(p image.Progress) { show.event(create.ImageEvent(p)) })
+	if err == nil && request.Policy == image.BuildOnly {
+		err = store.Prefer(got)
+	}
 	show.close(err)
 	if err != nil {
 		return create.ImageError(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -26,9 +27,10 @@ type session struct {
 	tty   bool     // allocate a pseudo-terminal
 	agent bool     // forward the SSH agent
 	vm    bool     // stay outside a dev container
+	job   bool     // it is the only command of its VM
 	env   []string // the values of --env
 
-	prepare func(*guest.Client) // if not nil, runs before the command
+	prepare func(*guestos.Guest) // if not nil, runs before the command
 }
 
 // flags returns the flags that run and connect share.
@@ -68,10 +70,13 @@ func variables(words []string) (map[string]string, error) {
 }
 
 // forwardAgent forwards the agent that SSH_AUTH_SOCK names.
-func forwardAgent(client *guest.Client) error {
+func forwardAgent(ctx context.Context, g *guestos.Guest) error {
+	if _, err := g.SSH(ctx); err != nil {
+		return err
+	}
 	err := errors.New("SSH_AUTH_SOCK is not set")
 	if socket := os.Getenv("SSH_AUTH_SOCK"); socket != "" {
-		err = client.ForwardAgent(socket)
+		err = g.ForwardAgent(ctx, socket)
 	}
 	if err != nil {
 		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err,
@@ -80,32 +85,55 @@ func forwardAgent(client *guest.Client) error {
 	return nil
 }
 
-// inGuest runs a command in a guest, attached to the caller's streams unless cmd.Stdout is set.
-func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string, cmd guest.Command, s session) error {
+// withGuest connects to a guest for work that the user waits for, and explains its failure.
+func withGuest(ctx context.Context, m *instance.Manager, name string, work func(context.Context, *guestos.Guest) error) error {
 	ctx, stop := untilHangup(ctx)
 	defer stop()
-	client, err := m.Enter(ctx, name)
+	g, err := m.Enter(ctx, name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer g.Close()
+	return sessionError(ctx, m, name, work(ctx, g))
+}
+
+// inGuest runs a command in a guest, attached to the caller's streams unless cmd.Stdout is set.
+func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string, cmd guest.Command, s session) error {
 	cmd.Stdout, cmd.Stderr = cmp.Or[io.Writer](cmd.Stdout, c.streams.Out), c.streams.Err
-	if s.agent {
-		if err := forwardAgent(client); err != nil {
-			return err
+	return withGuest(ctx, m, name, func(ctx context.Context, g *guestos.Guest) error {
+		if s.tty || len(cmd.Argv) == 0 { // a login may have to explain itself, before the terminal is raw
+			if _, err := g.SSH(ctx); err != nil {
+				return err
+			}
 		}
-	}
-	if s.prepare != nil {
-		s.prepare(client)
-	}
-	began, failed := time.Now(), false
-	defer func() { // after the terminal has left raw mode
-		if failed {
+		if s.agent {
+			if err := forwardAgent(ctx, g); err != nil {
+				return err
+			}
+		}
+		if s.prepare != nil {
+			s.prepare(g)
+		}
+		began := time.Now()
+		err := c.attached(ctx, g, cmd, s)
+		if err != nil && len(cmd.Argv) > 0 {
 			for _, refusal := range m.Layout.EgressLog(name).Since(began) {
 				c.say("ccloudvm: %s", refusal)
 			}
 		}
-	}()
+		if len(cmd.Argv) == 0 && errors.As(err, new(*guest.ExitError)) { // the user's exit code, or a broken shell?
+			probe, cancel := context.WithTimeout(ctx, probeLimit)
+			defer cancel()
+			if broken := g.Run(probe, guest.Command{Argv: []string{"true"}}); errors.Is(broken, guest.ErrShell) {
+				return broken
+			}
+		}
+		return err
+	})
+}
+
+// attached runs a command, with the terminal if the session has one.
+func (c *command) attached(ctx context.Context, g *guestos.Guest, cmd guest.Command, s session) error {
 	if s.tty {
 		restore, err := c.handOver(ctx, &cmd)
 		if err != nil {
@@ -113,16 +141,10 @@ func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string,
 		}
 		defer restore()
 	}
-	err = client.Run(ctx, cmd)
-	failed = err != nil && len(cmd.Argv) > 0
-	if len(cmd.Argv) == 0 && errors.As(err, new(*guest.ExitError)) { // the user's exit code, or a broken shell?
-		probe, cancel := context.WithTimeout(ctx, probeLimit)
-		defer cancel()
-		if broken := client.Run(probe, guest.Command{Argv: []string{"true"}}); errors.Is(broken, guest.ErrShell) {
-			err = broken
-		}
+	if s.job {
+		return g.RunJob(ctx, cmd)
 	}
-	return sessionError(ctx, m, name, err)
+	return g.Run(ctx, cmd)
 }
 
 // probeLimit bounds the test of a login shell.
@@ -136,7 +158,7 @@ func sessionError(ctx context.Context, m *instance.Manager, name string, err err
 		return ccloudvm.GuestError(err, "%v%s", err, m.Hint(name, state.ConsoleHint(name)))
 	case errors.As(err, &exit):
 		return terminal.Silent(err)
-	case err != nil && ctx.Err() == nil:
+	case err != nil && ctx.Err() == nil && !errors.As(err, new(*ccloudvm.Error)):
 		return &ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: err.Error() + whyLost(ctx, m, name, err), Cause: err}
 	}
 	return err
@@ -164,7 +186,7 @@ func whyLost(ctx context.Context, m *instance.Manager, name string, err error) s
 	defer cancel()
 	var state ccloudvm.State
 	for {
-		if found, err := m.Get(ctx, name); err == nil && found.State == ccloudvm.StateStopped && found.Reason != "" {
+		if found, err := m.Get(ctx, name); err == nil && (found.State == ccloudvm.StateStopped || found.State == ccloudvm.StateUnresponsive) && found.Reason != "" {
 			return "; " + found.Reason
 		} else if err == nil {
 			state = found.State

@@ -29,8 +29,8 @@ type progress struct {
 	done sync.WaitGroup
 }
 
-func newProgress(out io.Writer) *progress {
-	p := &progress{out: out, began: time.Now(), stop: make(chan struct{})}
+func newProgress(out io.Writer, began time.Time) *progress {
+	p := &progress{out: out, began: began, stop: make(chan struct{})}
 	if screen, err := terminal.OpenScreen(terminal.Streams{Out: out}, false); err == nil && os.Getenv("TERM") != "dumb" {
 		p.height = func() int {
 			_, height := screen.Size()
@@ -58,8 +58,8 @@ func (p *progress) animate() {
 }
 
 func (p *progress) event(e instance.Event) {
-	if e.Kind == instance.Message {
-		e.Text = pasteable(e.Text)
+	if e.Kind == instance.Message || e.Kind == instance.Remark {
+		e.Kind, e.Text = instance.Message, pasteable(e.Text)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

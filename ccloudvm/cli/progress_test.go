@@ -74,7 +74,7 @@ func TestProgressInPlace(t *testing.T) {
 func TestProgressInLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		setUp(newProgress(&out), func() {})
+		setUp(newProgress(&out, time.Now()), func() {})
 		const want = `[  0.0s] image
 [  1.0s]   download 1 of 200 MiB
 [  3.0s] image: ok (3.0s)

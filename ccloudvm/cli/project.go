@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -123,21 +123,13 @@ func sourceFlags(req *state.CreateRequest, from *string) []cli.Flag {
 func (c *command) attend(ctx context.Context, m *instance.Manager, o *project.Options, trust bool) {
 	o.Say = func(format string, args ...any) { c.say("%s", terminal.Printable(fmt.Sprintf(format, args...))) }
 	o.Show = func(work func(instance.Report) (ccloudvm.Instance, error)) error {
-		return c.watch(&several{alone: true}, "", func(report instance.Report) (ccloudvm.Instance, error) {
-			return work(func(e instance.Event) { // tasks and warnings quote the file
-				lines := strings.Split(e.Text, "\n")
-				for i, line := range lines {
-					lines[i] = terminal.Printable(line)
-				}
-				e.Text = strings.Join(lines, "\n")
-				report(e)
-			})
-		})
+		return c.watch(&several{alone: true}, "", func(report instance.Report) (ccloudvm.Instance, error) { return work(printable(report)) })
 	}
 	o.Ask = func(requests []string) error { return c.consent(ctx, requests, trust) }
 	o.Offer = func(request string, isNew bool) bool { return c.offerConsent(ctx, request, trust, isNew) }
-	o.Run = func(ctx context.Context, name string, cmd guest.Command) error {
-		return c.inGuest(ctx, m, name, cmd, session{})
+	o.Stderr = c.streams.Err
+	o.InGuest = func(ctx context.Context, name string, work func(context.Context, *guestos.Guest) error) error {
+		return withGuest(ctx, m, name, work)
 	}
 }
 
@@ -216,4 +208,16 @@ func implied(m *instance.Manager) ([]string, error) {
 	}
 	name, err := m.Resolve("")
 	return []string{name}, err
+}
+
+// printable makes events safe for a terminal. Tasks and warnings quote a project's file.
+func printable(report instance.Report) instance.Report {
+	return func(e instance.Event) {
+		lines := strings.Split(e.Text, "\n")
+		for i, line := range lines {
+			lines[i] = terminal.Printable(line)
+		}
+		e.Text = strings.Join(lines, "\n")
+		report(e)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -88,7 +89,7 @@ func (c *command) watch(s *several, name string, work func(instance.Report) (ccl
 		}
 		return err
 	}
-	show := newProgress(c.streams.Err)
+	show := newProgress(c.streams.Err, time.Now())
 	_, err := work(show.event)
 	show.close(err)
 	return err

@@ -29,10 +29,11 @@ import (
 type throwaway struct {
 	machine
 	project.Options
-	on, trust  bool
-	from, part string
-	console    string
-	outputs    []string
+	on, trust       bool
+	from, part      string
+	console, result string
+	grace           time.Duration
+	outputs         []string
 }
 
 func (t *throwaway) flags() []cli.Flag {
@@ -41,6 +42,8 @@ func (t *throwaway) flags() []cli.Flag {
 		terminal.Repeated(&cli.StringFlag{Name: "output", Usage: "copy the guest's `PATH` here in the end, or PATH:TARGET"}, &t.outputs),
 		&cli.BoolFlag{Name: "keep", Destination: &t.Request.Keep, Usage: "keep the VM after a failure"},
 		&cli.StringFlag{Name: "console", Destination: &t.console, Usage: "save the guest's console in this `FILE`"},
+		&cli.StringFlag{Name: "result", Destination: &t.result, Usage: "write the exit code and its cause to this JSON `FILE`"},
+		&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Destination: &t.grace, Usage: "`TIME` that the command gets to exit after SIGTERM"},
 		copyFlag(&t.Options), t.timeoutFlag(), trustFlag(&t.trust),
 		&cli.StringFlag{Name: "machine", Destination: &t.part, Usage: "`NAME` of one of the project's machines"},
 		t.diskFlag(),
@@ -90,6 +93,14 @@ const outputLimit = 30 * time.Minute
 
 // runOnce runs a command in a new VM of a workload, or else of the project, and deletes that.
 func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, workload string, cmd guest.Command, s session) (err error) {
+	record, err := openResult(t.result)
+	if err != nil {
+		return err
+	}
+	defer func() { err = c.firstFailure(err, record(err)) }()
+	if t.grace < 0 {
+		return terminal.Usage("--grace must not be negative")
+	}
 	req := &t.Request
 	if req.Overrides, err = t.overrides(run); err != nil {
 		return err
@@ -118,7 +129,9 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 	defer stop()
 	limited, cancel := t.limit(ctx)
 	defer cancel()
-	t.Env = cmd.Env
+	limited, unwatch := m.UntilPaused(limited, req.Name)
+	defer unwatch()
+	t.Env, cmd.Grace, s.job = cmd.Env, max(t.grace, time.Nanosecond), true
 	if err = c.createOnce(limited, m, t, workload); err == nil && cmd.Dir == "" {
 		cmd.Dir, err = sharedDir(m, req.Name)
 	}
@@ -132,8 +145,8 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 	if err != nil && errors.Is(context.Cause(limited), context.DeadlineExceeded) && !errors.Is(err, ccloudvm.ErrTimeout) {
 		err = ccloudvm.TimeoutError("timed out after %v; raise --timeout", t.timeout)
 	}
-	if began && ctx.Err() == nil {
-		err = c.firstFailure(err, c.copyOutputs(ctx, m, req.Name, cmd.Dir, outputs))
+	if began { // a second signal ends this process
+		err = c.firstFailure(err, c.copyOutputs(context.WithoutCancel(ctx), m, req.Name, cmd.Dir, outputs))
 	}
 	ended := c.endOnce(context.WithoutCancel(ctx), m, req.Name, req.Keep && err != nil && ctx.Err() == nil)
 	if ended == nil { // otherwise the supervisor or the next command tries again
@@ -155,6 +168,12 @@ func (c *command) firstFailure(first, second error) error {
 
 func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwaway, workload string) (err error) {
 	c.attend(ctx, m, &t.Options, t.trust)
+	t.Show = func(work func(instance.Report) (ccloudvm.Instance, error)) error {
+		return c.watchQuietly(quietFor, func(report instance.Report) error {
+			_, err := work(printable(report))
+			return err
+		})
+	}
 	if workload == "" {
 		p, err := project.FindOrDetect(m)
 		if err != nil || p == nil {
@@ -184,7 +203,7 @@ func (c *command) copyOutputs(ctx context.Context, m *instance.Manager, name, di
 	if i, err := m.Get(ctx, name); err == nil && i.State != ccloudvm.StateRunning {
 		return ccloudvm.GuestError(nil, "no output was copied, because the VM is %s: %s", i.State, i.Reason)
 	}
-	client, err := m.Enter(ctx, name)
+	client, err := m.EnterSSH(ctx, name)
 	if err != nil {
 		return err
 	}

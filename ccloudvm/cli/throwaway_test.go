@@ -2,17 +2,23 @@ package cli
 
 import (
 	"bufio"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func TestThrowawayRefusals(t *testing.T) {
@@ -26,6 +32,8 @@ func TestThrowawayRefusals(t *testing.T) {
 		"--rm --output . debian-12":                                 "a directory of its own",
 		"--rm --output a:/absent/a debian-12":                       "create that directory",
 		"--rm --console /absent/log debian-12":                      "an existing directory",
+		"--rm --result /absent/file debian-12":                      "an existing directory",
+		"--rm --grace -1s debian-12":                                "negative",
 		"--rm --allow a.test debian-12":                             "begin one with --egress",
 		"--rm --egress @nmp debian-12":                              "@npm",
 		"--rm --secret KEY=a.test debian-12":                        "only a sandbox",
@@ -49,8 +57,10 @@ type sleeper struct {
 	qemu, supervisor int
 }
 
-func (p *binary) sleep() *sleeper {
-	s := &sleeper{Cmd: exec.CommandContext(p.t.Context(), p.path, "run", "--rm", "debian-12", "--", "sh", "-c", "hostname; exec sleep 9999")}
+func (p *binary) sleep(flags ...string) *sleeper {
+	s := &sleeper{Cmd: exec.CommandContext(p.t.Context(), p.path, "run", "--rm", "debian-12")}
+	s.Args = slices.Concat(s.Args, flags, []string{"--", "sh", "-c", "trap 'touch report; exit' TERM; hostname; sleep 9999 & wait"})
+	s.Dir = p.dir
 	s.Env, s.Stderr = append(os.Environ(), "XDG_DATA_HOME="+p.home), p.t.Output()
 	out, err := s.StdoutPipe()
 	require.NoError(p.t, err)
@@ -92,8 +102,13 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 		t.Errorf("the output is %q", out)
 	}
 	once(0, "[ ! -e r ]", "--keep")
+	if out := once(exitTimeout, "sleep 9999 & echo done; exit 7", "--result", "result"); out != "done\n" {
+		t.Errorf("with a background child, the output is %q", out)
+	}
+	p.onHost(`grep '^{"exit_code":7,"cause":"command"}$' result`)
 	once(exitGuest, "true", "--output", "absent")
-	once(exitTimeout, "echo late >late; sleep 9999", "--timeout", "45s", "--output", "late")
+	once(exitTimeout, "trap 'sleep 2; echo late >late; exit' TERM; sleep 9999 & wait", "--timeout", "30s", "--grace", "5m", "--output", "late", "--result", "result")
+	p.onHost(`grep '"exit_code":7,"cause":"timeout"' result`)
 	if p.onHost("grep failed r/log; grep late late"); len(left()) > 0 {
 		t.Fatalf("%q are left", left())
 	}
@@ -108,11 +123,12 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 	p.must("run", "--", "ls", "kept")
 	p.must("delete")
 
-	interrupted, killed, orphaned := p.sleep(), p.sleep(), p.sleep()
+	interrupted, killed, orphaned := p.sleep("--grace", "5m", "--output", "report"), p.sleep(), p.sleep()
 	require.NoError(t, interrupted.Process.Signal(os.Interrupt))
 	if interrupted.Wait(); interrupted.ProcessState.ExitCode() != exitInterrupted || !vmtest.Gone(interrupted.qemu) || len(left()) != 2 {
 		t.Errorf("after Ctrl-C: %v, and %q are left", interrupted.ProcessState, left())
 	}
+	p.onHost("ls report")
 	require.NoError(t, killed.Process.Kill())
 	killed.Wait()
 	require.Eventually(t, "the supervisor deletes its VM", func() bool { return vmtest.Gone(killed.qemu) && len(left()) == 1 })
@@ -123,5 +139,39 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 	require.Eventually(t, "QEMU ends with its supervisor", func() bool { return vmtest.Gone(orphaned.qemu) })
 	if names := p.must("ls", "-f", "{{.name}}"); names != "" {
 		t.Errorf("the next command lists %q", names)
+	}
+}
+
+func TestUnusableHome(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	for _, env := range [][2]string{{"", ""}, {file, ""}, {file, t.TempDir()}} {
+		t.Setenv("HOME", env[0])
+		t.Setenv("XDG_CACHE_HOME", env[1])
+		t.Setenv("XDG_DATA_HOME", "")
+		t.Setenv(image.CacheVariable, "")
+		if code, _, said := call("run", "--rm", "debian-12", "--", "true"); code != exitHost || !strings.Contains(said, "XDG_DATA_HOME and XDG_CACHE_HOME") {
+			t.Errorf("HOME and cache %q: exit code %d: %s", env, code, said)
+		}
+	}
+}
+
+func TestProgressOnlyIfSlowOrFailed(t *testing.T) {
+	for name, tt := range map[string]struct {
+		patience time.Duration
+		err      error
+		shown    bool
+	}{"quick": {time.Hour, nil, false}, "failed": {time.Hour, io.EOF, true}, "slow": {0, nil, true}} {
+		var said strings.Builder
+		c := &command{streams: terminal.Streams{Err: &said}}
+		c.watchQuietly(tt.patience, func(report instance.Report) error {
+			report(instance.Event{Kind: instance.PhaseBegins, Text: "wake"})
+			report(instance.Event{Kind: instance.Remark, Text: "cached"})
+			report(instance.Event{Kind: instance.Message, Text: "warning"})
+			return tt.err
+		})
+		if text := said.String(); (text != "warning\n") != tt.shown || strings.Count(text, "warning") != 1 || strings.Contains(text, "cached") != tt.shown {
+			t.Errorf("%s: %q", name, text)
+		}
 	}
 }

@@ -32,12 +32,15 @@ func Instance(ctx context.Context, m *instance.Manager, req state.CreateRequest,
 	}
 	defer c.draft.Close()
 	c.guest = newProvisioning(c.record.Name, c.draft, c.phases.pass)
+	ctx, stop := m.UntilPaused(ctx, c.record.Name)
+	defer stop()
 	return c.done(ctx, c.make(ctx))
 }
 
 // newCreation reads a request and rejects what cannot work, before anything is created.
 func newCreation(ctx context.Context, m *instance.Manager, req state.CreateRequest, report instance.Report) (*creation, error) {
 	c := &creation{Manager: m, request: req, began: time.Now(), phases: phases{report: report}}
+	go m.Caller.Authorities() // slow to read, and needed later
 	c.workspace = m.Caller.Workspace(ctx)
 	c.workspace.PackageUpgrade, c.workspace.Arch = req.PackageUpgrade, req.Arch
 	if req.Copy != "" {

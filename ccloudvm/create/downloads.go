@@ -29,15 +29,15 @@ type downloads struct {
 	listener net.Listener
 	server   *http.Server
 	token    string
-	client   *http.Client
+	g        *http.Client
 }
 
-func serveDownloads(dir string, client *http.Client) (*downloads, error) {
+func serveDownloads(dir string, g *http.Client) (*downloads, error) {
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		return nil, ccloudvm.HostError("the download cache cannot listen", err)
 	}
-	d := &downloads{dir: dir, listener: listener, token: rand.Text(), client: client}
+	d := &downloads{dir: dir, listener: listener, token: rand.Text(), g: g}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /"+d.token, d.get)
 	d.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
@@ -122,7 +122,7 @@ func (d *downloads) ask(ctx context.Context, from string, meta downloadMeta) (*h
 	} else if meta.LastModified != "" {
 		req.Header.Set("If-Modified-Since", meta.LastModified)
 	}
-	return d.client.Do(req)
+	return d.g.Do(req)
 }
 
 // store saves a response atomically.

@@ -26,14 +26,14 @@ const commandMark = "[ccloudvm] command "
 
 // commandFailed shows the output of the command that ended the set-up, and returns the error that
 // names it. status is 0 if it is not known.
-func (c *creation) commandFailed(ctx context.Context, client *guest.Client, status int) error {
+func (c *creation) commandFailed(ctx context.Context, g *guestos.Guest, status int) error {
 	n := c.guest.step
 	var log guest.Output
-	if client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "tail", "-c", strconv.Itoa(maxConsole), outputLog}, Stdout: &log}) == nil {
+	if g.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "tail", "-c", strconv.Itoa(maxConsole), outputLog}, Stdout: &log}) == nil {
 		c.guest.show(outputOf(log.String(), n))
 	}
 	if len(c.guest.commands) == 0 { // only the guest knows what a Jinja template came to
-		text, _ := guestos.AsRoot(ctx, client, "commands.sh", nil, "all")
+		text, _ := guestos.AsRoot(ctx, g, "commands.sh", nil, "all")
 		c.guest.commands = parseScript(text).commands
 	}
 	how := "failed"

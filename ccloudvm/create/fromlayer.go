@@ -6,22 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"go.yaml.in/yaml/v4"
-	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
-	"github.com/ciaocloud/ciao/internal/wait"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // origin says how an instance was set up.
@@ -62,7 +57,7 @@ func (c *creation) layered(ctx context.Context, setUp func(context.Context) erro
 		err = c.keepLayer(ctx, key)
 	}
 	if err == nil && from != woken {
-		err = c.draft.FollowHost(ctx, nil, c.phases.pass)
+		err = c.followHost(ctx)
 	}
 	if err != nil {
 		return err
@@ -81,7 +76,7 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 	if from == nil || err != nil {
 		return anew, err
 	}
-	c.phases.say(instance.Message, "using a cached set-up (created %s); --fresh runs the set-up again", humanize.Time(from.SetUp))
+	c.phases.say(instance.Remark, "using a cached set-up (created %s); --fresh runs the set-up again", humanize.Time(from.SetUp))
 	for _, way := range []struct {
 		origin
 		phase string
@@ -158,7 +153,7 @@ func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Laye
 	return from, fits, err
 }
 
-// namesItself reports whether a cloud-config chooses the guest's host name. wake.sh would replace
+// namesItself reports whether a cloud-config chooses the guest's host name. Waking would replace
 // it with the instance's.
 func namesItself(userData []byte, name string) bool {
 	var config struct {
@@ -191,11 +186,11 @@ func (c *creation) bootCopy(ctx context.Context, _ *layer.Layer) error {
 // hardware virtualisation.
 const wakeLimit = 20 * time.Second
 
-// leaseTimer is how long wake.sh waits for a new DHCP lease, whatever the accelerator.
+// leaseTimer is how long guestd waits for a new DHCP lease, whatever the accelerator.
 const leaseTimer = time.Minute
 
 // wake resumes the guest from the layer's RAM snapshot. The guest still has the original's
-// identity, and gets its own over SSH.
+// identity, and gets its own from guestd.
 func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	if err := c.draft.LoadMemory(from); err != nil {
 		return err
@@ -207,86 +202,32 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	limited, cancel := context.WithTimeoutCause(ctx, run.Stretch(wakeLimit)+leaseTimer, ccloudvm.TimeoutError("the guest does not answer with its new identity"))
 	defer cancel()
 	c.phases.say(instance.PhaseNote, "%s", run.Accelerator.Reason)
-	client, err := c.becomeItself(limited, from.Memory)
-	if client == nil && err == nil {
-		client, err = c.asItself(limited, run.Stretch(wakeLimit/10))
+	r, g := c.record, c.draft.Guest(run.Stretch(wakeLimit))
+	defer g.Close()
+	identity := guestos.Identity{Name: r.Name, MachineID: r.MachineID, Instance: r.UUID, HostKey: c.host, RenewLease: from.Memory.Lease != leaseOf(r)}
+	if err := g.Wake(limited, identity); err != nil {
+		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v", err)
 	}
+	if err := c.draft.ShareAndBind(limited, g, c.phases.pass); err != nil {
+		return err
+	}
+	c.draft.FollowHost(ctx, g, c.phases.pass)
+	return nil
+}
+
+// followHost gives a guest that has booted the caller's settings.
+func (c *creation) followHost(ctx context.Context) error {
+	run, _ := c.draft.Run()
+	g, err := c.draft.Dial(ctx, run.LoginLimit())
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	if err := c.draft.ShareAndBind(limited, client, c.phases.pass); err != nil {
-		return err
-	}
-	return c.draft.FollowHost(ctx, client, c.phases.pass) // another login would take as long as this
+	defer g.Close()
+	c.draft.FollowHost(ctx, g, c.phases.pass)
+	return nil
 }
 
 func leaseOf(r *state.Record) string { return fmt.Sprint(r.SearchDomains) }
-
-// becomeItself gives a running guest the instance's identity. It returns its connection, or nil if
-// the script may still be running.
-func (c *creation) becomeItself(ctx context.Context, was *layer.Memory) (*guest.Client, error) {
-	r := c.record
-	access, err := c.draft.Access()
-	if err != nil {
-		return nil, err
-	}
-	if access.HostKey, _, _, _, err = ssh.ParseAuthorizedKey([]byte(was.HostKey)); err != nil {
-		return nil, err
-	}
-	script, err := templates.Read("ccloudvm/wake.sh")
-	if err != nil {
-		return nil, err
-	}
-	identity, err := templates.Read("ccloudvm/identity.sh")
-	if err != nil {
-		return nil, err
-	}
-	client, err := guest.Wait(ctx, access)
-	if err != nil {
-		return nil, err
-	}
-	script += "\n[ ! -e /run/awake ] || echo awake" // a user's script may continue in the background
-	var said, out guest.Tail
-	renew := strconv.FormatBool(was.Lease != leaseOf(r))
-	now := fmt.Sprintf("%.3f", float64(time.Now().UnixMilli())/1000)
-	err = client.Run(ctx, guest.Command{
-		Argv:  []string{"sudo", "-n", "sh", "-c", script, "wake", r.Name, r.MachineID, r.HardwareAddress(), r.UUID, now, c.host.PublicLine, identity, renew},
-		Stdin: strings.NewReader(c.host.PrivatePEM), Stdout: &out, Stderr: &said,
-	})
-	if err == nil && strings.HasSuffix(strings.TrimSpace(out.String()), "awake") {
-		return client, nil
-	}
-	client.Close()
-	if err != nil && !errors.Is(err, guest.ErrLost) { // the network may restart before the status arrives
-		return nil, ccloudvm.GuestError(err, "cannot give the guest its own identity: %v: %s", err, &said)
-	}
-	return nil, nil
-}
-
-// asItself logs in once the guest has its own host key. An earlier connection may not survive a
-// restart of its network.
-func (c *creation) asItself(ctx context.Context, patience time.Duration) (*guest.Client, error) {
-	access, err := c.draft.Access()
-	if err != nil {
-		return nil, err
-	}
-	for {
-		client, err := guest.Wait(ctx, access)
-		if err == nil {
-			limited, cancel := context.WithTimeout(ctx, patience)
-			err = client.Run(limited, guest.Command{Argv: []string{"sh", "-c", "until [ -e /run/awake ]; do sleep 0.1; done"}})
-			cancel()
-			if err == nil {
-				return client, nil
-			}
-			client.Close()
-		}
-		if wait.Sleep(ctx, pollEvery/2) != nil {
-			return nil, errors.Join(context.Cause(ctx), err)
-		}
-	}
-}
 
 // giveUpLayer stops a machine that failed to start from a layer. An unusable RAM snapshot is no
 // longer offered, nor is a layer that does not boot.

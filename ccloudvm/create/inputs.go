@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 )
@@ -39,13 +38,13 @@ func (c *creation) trackedMounts() []ccloudvm.Mount {
 
 // conclude cleans up after a set-up that succeeded, and notes which mounts it has accessed. It must
 // run before ccloudvm itself touches them.
-func (c *creation) conclude(ctx context.Context, client *guest.Client) error {
+func (c *creation) conclude(ctx context.Context, g *guestos.Guest) error {
 	c.accessed = c.trackedMounts()
 	var tags []string
 	for _, m := range c.accessed {
 		tags = append(tags, m.Tag)
 	}
-	out, err := guestos.AsRoot(ctx, client, "conclude.sh", nil, tags...)
+	out, err := guestos.AsRoot(ctx, g, "conclude.sh", nil, tags...)
 	if err == nil && c.guest.boots <= 1 { // a reboot resets the counters
 		tags = strings.Split(out, "\n")
 		c.accessed = slices.DeleteFunc(c.accessed, func(m ccloudvm.Mount) bool { return !slices.Contains(tags, m.Tag) })

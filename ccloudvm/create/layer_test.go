@@ -110,15 +110,15 @@ func TestLayerKey(t *testing.T) {
 	}
 }
 
-// wakeTiny does in a tiny guest what templates/ccloudvm/wake.sh does where there are systemd and
-// OpenSSH. The two parts of the key are where OpenSSH's format has them.
-const wakeTiny = `set -e
-sed '1d;$d' | base64 -d > /tmp/key
-{ dd if=/tmp/key bs=1 skip=106 count=15; dd if=/tmp/key bs=1 skip=157 count=68; } > /etc/dropbear/dropbear_ed25519_host_key
-echo "$1" > /proc/sys/kernel/hostname
-setsid sh -c 'killall udhcpc; ip link set eth0 down; ip link set eth0 address "$1"; ip link set eth0 up
-  udhcpc -n -q -i eth0 -s /usr/share/tiny/dhcp; killall dropbear
-  touch /run/awake' network "$3" < /dev/null > /dev/null 2>&1 &
+// wakeTiny does in a tiny guest what guestd's wake.py does where there are systemd and OpenSSH. The
+// two parts of the key are where OpenSSH's format has them.
+const wakeTiny = `import binascii, os
+set_clock = settle = lambda **_: None
+def wake(name, private_key, **_):
+    key = binascii.a2b_base64("".join(private_key.splitlines()[1:-1]))
+    with open("/etc/dropbear/dropbear_ed25519_host_key", "wb") as file:
+        file.write(key[106:121] + key[157:225])
+    os.system("hostname %s; killall dropbear" % name)
 `
 
 // TestDevelopmentVMLayer: an instance goes on from the memory that another left, and neither has
@@ -128,11 +128,15 @@ func TestDevelopmentVMLayer(t *testing.T) {
 	m := testManager(t)
 	folder := t.TempDir()
 	t.Setenv(templates.Variable, folder)
-	require.NoError(t, os.MkdirAll(filepath.Join(folder, "ccloudvm"), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(folder, "ccloudvm/wake.sh"), []byte(wakeTiny), 0o600))
+	require.NoError(t, os.MkdirAll(filepath.Join(folder, "ccloudvm/guestd"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, "ccloudvm/guestd/wake.py"), []byte(wakeTiny), 0o600))
 	ctx := t.Context()
 	first := tinyCreation(t, m, "first")
 	first.workspace.User = first.record.User
+	client, err := m.EnterSSH(ctx, "first")
+	require.NoError(t, err)
+	vmtest.AddPython(t, client)
+	client.Close()
 	inside(t, m, "first", "echo before > /root/file; echo kept > /tmp/memory; sync")
 	require.NoError(t, first.keepLayer(ctx, "key"))
 	first.record.Complete = true

@@ -16,12 +16,12 @@ func (c *creation) loginShell(ctx context.Context) error {
 	if err != nil || shell == "" || shell == "/bin/bash" {
 		return err
 	}
-	client, err := c.draft.Dial(ctx, c.guest.run.LoginLimit())
+	g, err := c.draft.Dial(ctx, c.guest.run.LoginLimit())
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	obstacle, err := guestos.AsRoot(ctx, client, "shell.sh", nil, c.record.User, shell)
+	defer g.Close()
+	obstacle, err := guestos.AsRoot(ctx, g, "shell.sh", nil, c.record.User, shell)
 	if err != nil {
 		return ccloudvm.GuestError(err, "cannot change the login shell to %s: %v", shell, err)
 	}

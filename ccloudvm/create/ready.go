@@ -12,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 const toolsPhase = "tools"
@@ -45,12 +44,12 @@ func (c *creation) check() {
 func (c *creation) settle(ctx context.Context, run state.Run) error {
 	running, stop := c.whileRunning(ctx, run.ID)
 	defer stop()
-	client, result, err := c.cloudInitEnded(running, run)
-	if client != nil {
-		defer client.Close()
+	g, result, err := c.cloudInitEnded(running, run)
+	if g != nil {
+		defer g.Close()
 	}
 	if err == nil {
-		err = c.finish(running, client, result)
+		err = c.finish(running, g, result)
 	}
 	if errors.Is(err, guestos.ErrCut) && wait.Sleep(running, 10*pollEvery) != nil { // time to notice a shutdown
 		return context.Cause(running)
@@ -59,7 +58,7 @@ func (c *creation) settle(ctx context.Context, run state.Run) error {
 }
 
 // cloudInitEnded logs in, waits until cloud-init has finished this boot, and returns its result.
-func (c *creation) cloudInitEnded(ctx context.Context, run state.Run) (*guest.Client, []byte, error) {
+func (c *creation) cloudInitEnded(ctx context.Context, run state.Run) (*guestos.Guest, []byte, error) {
 	limit := run.StopLimit() + run.LoginLimit() // from the end of one boot to that of the next
 	if c.resumed {
 		limit += state.SetUpLimit // it may still be running the commands
@@ -69,36 +68,35 @@ func (c *creation) cloudInitEnded(ctx context.Context, run state.Run) (*guest.Cl
 		"the guest did not accept a login, or cloud-init did not finish, within %v; allow more with --timeout", limit))
 	defer cancel()
 	if c.resumed { // a wrong proxy may be why the set-up failed
-		if err := c.draft.FollowHost(ctx, nil, c.phases.pass); err != nil {
+		if err := c.followHost(ctx); err != nil {
 			return nil, nil, err
 		}
 	}
-	client, err := c.draft.Dial(ctx, limit)
+	g, err := c.draft.Dial(ctx, limit)
 	if err != nil {
 		return nil, nil, err
 	}
-	script, err := templates.Read("ccloudvm/settle.sh")
+	settle, err := guestos.Script("settle.sh")
 	if err != nil {
-		return client, nil, err
+		return g, nil, err
 	}
 	var result guest.Output
-	err = c.guest.during(func() error {
-		return client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &result})
-	})
+	settle.Stdout = &result
+	err = c.guest.during(func() error { return g.Run(ctx, settle) })
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("%w: %w", guestos.ErrCut, err)
 	}
-	return client, []byte(result.String()), err
+	return g, []byte(result.String()), err
 }
 
 // finish completes the set-up of a guest whose cloud-init has finished.
-func (c *creation) finish(ctx context.Context, client *guest.Client, result []byte) error {
+func (c *creation) finish(ctx context.Context, g *guestos.Guest, result []byte) error {
 	limited, cancel := withSetUpLimit(ctx)
 	defer cancel()
-	if err := c.modules(limited, client, result); err != nil {
+	if err := c.modules(limited, g, result); err != nil {
 		return err
 	}
-	if err := c.rest(ctx, client); err != nil {
+	if err := c.rest(ctx, g); err != nil {
 		return err
 	}
 	ctx, cancel = withSetUpLimit(ctx)
@@ -106,21 +104,21 @@ func (c *creation) finish(ctx context.Context, client *guest.Client, result []by
 	if tools := c.record.Spec.Tools; tools != nil {
 		c.phases.begin(toolsPhase)
 		c.phases.say(instance.PhaseNote, "installing %s", strings.Join(append([]string{"mise"}, tools.List()...), ", "))
-		if err := guestos.InstallTools(ctx, client, tools); err != nil {
+		if err := guestos.InstallTools(ctx, g, tools); err != nil {
 			c.guest.shown = true // the error has the output, and the console has none of it
 			return err
 		}
 	}
 	if c.guest.begun {
-		if err := c.conclude(ctx, client); err != nil {
+		if err := c.conclude(ctx, g); err != nil {
 			return err
 		}
 	}
-	if err := c.draft.Share(ctx, client, c.phases.pass); err != nil {
+	if err := c.draft.Share(ctx, g, c.phases.pass); err != nil {
 		return err
 	}
 	// This must come last: the disk may now become a layer, which other machines boot from.
-	return client.Run(ctx, guest.Command{Argv: []string{"sync"}})
+	return g.Run(ctx, guest.Command{Argv: []string{"sync"}})
 }
 
 // whileRunning returns a context that is cancelled when a run of the guest ends, with the reason as

@@ -23,11 +23,11 @@ const guestScript = "/var/lib/cloud/instance/scripts/runcmd"
 
 // modules checks that cloud-init succeeded, in this boot and in earlier ones. A resumed creation
 // runs the modules that failed again.
-func (c *creation) modules(ctx context.Context, client *guest.Client, result []byte) error {
+func (c *creation) modules(ctx context.Context, g *guestos.Guest, result []byte) error {
 	if c.resumed {
 		c.guest.failed = ""
 		err := c.guest.during(func() error {
-			_, err := guestos.AsRoot(ctx, client, "modules.sh", nil, workload.ChannelPath)
+			_, err := guestos.AsRoot(ctx, g, "modules.sh", nil, workload.ChannelPath)
 			return err
 		})
 		if err == nil || errors.Is(err, guestos.ErrCut) {
@@ -46,7 +46,7 @@ func (c *creation) modules(ctx context.Context, client *guest.Client, result []b
 	scriptFailed := slices.ContainsFunc(failed, userScripts.MatchString)
 	failed = slices.DeleteFunc(failed, userScripts.MatchString)
 	if len(failed) == 0 && (c.guest.cut() || c.guest.boots > 1) { // the result covers only the last boot
-		names, err := guestos.AsRoot(ctx, client, "modules.sh", nil)
+		names, err := guestos.AsRoot(ctx, g, "modules.sh", nil)
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (c *creation) modules(ctx context.Context, client *guest.Client, result []b
 	case c.guest.failed != "":
 		return c.guest.verdict(ctx)
 	case scriptFailed || c.guest.status != 0:
-		return c.commandFailed(ctx, client, c.guest.status)
+		return c.commandFailed(ctx, g, c.guest.status)
 	}
 	return nil
 }
@@ -86,21 +86,21 @@ func withSetUpLimit(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // rest runs the workload's remaining commands.
-func (c *creation) rest(ctx context.Context, client *guest.Client) error {
+func (c *creation) rest(ctx context.Context, g *guestos.Guest) error {
 	if !c.guest.cut() {
 		return nil
 	}
 	if c.guest.deferred {
-		if err := c.copyShares(ctx, client); err != nil {
+		if err := c.copyShares(ctx, g); err != nil {
 			return err
 		}
 	}
-	commands, first, err := c.remaining(ctx, client)
+	commands, first, err := c.remaining(ctx, g)
 	if err != nil || commands == "" {
 		return err
 	}
 	if c.guest.boots > 1 { // a reboot has unmounted the shares
-		if err := c.draft.Share(ctx, client, c.phases.pass); err != nil {
+		if err := c.draft.Share(ctx, g, c.phases.pass); err != nil {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (c *creation) rest(ctx context.Context, client *guest.Client) error {
 	defer cancel()
 	status := 0
 	err = c.guest.during(func() error {
-		out, err := guestos.AsRoot(limited, client, "rest.sh", strings.NewReader(commands), c.cache.address(), strconv.Itoa(first))
+		out, err := guestos.AsRoot(limited, g, "rest.sh", strings.NewReader(commands), c.cache.address(), strconv.Itoa(first))
 		if err == nil {
 			status, err = strconv.Atoi(strings.TrimSpace(out))
 		}
@@ -130,7 +130,7 @@ func (c *creation) rest(ctx context.Context, client *guest.Client) error {
 		return failed
 	}
 	if status != 0 {
-		return c.commandFailed(ctx, client, status)
+		return c.commandFailed(ctx, g, status)
 	}
 	c.guest.through, c.guest.status = true, 0 // the script may have ended with `exit`
 	c.check()
@@ -139,10 +139,10 @@ func (c *creation) rest(ctx context.Context, client *guest.Client) error {
 
 // copyShares copies the shares into a guest without 9p, and renders the commands again, because
 // templates tell copies from mounts.
-func (c *creation) copyShares(ctx context.Context, client *guest.Client) error {
+func (c *creation) copyShares(ctx context.Context, g *guestos.Guest) error {
 	ctx, cancel := withSetUpLimit(ctx)
 	defer cancel()
-	if err := c.draft.Share(ctx, client, c.phases.pass); err != nil {
+	if err := c.draft.Share(ctx, g, c.phases.pass); err != nil {
 		return err
 	}
 	return c.describe()
@@ -150,12 +150,12 @@ func (c *creation) copyShares(ctx context.Context, client *guest.Client) error {
 
 // remaining returns the script of the commands that have yet to run, or "", and the number of the
 // first.
-func (c *creation) remaining(ctx context.Context, client *guest.Client) (text string, first int, err error) {
+func (c *creation) remaining(ctx context.Context, g *guestos.Guest) (text string, first int, err error) {
 	all := ""
 	if c.guest.hasFailed() || c.guest.deferred { // whatever cloud-init logged about the script
 		all = "all"
 	}
-	if text, err = guestos.AsRoot(ctx, client, "commands.sh", nil, all); err != nil {
+	if text, err = guestos.AsRoot(ctx, g, "commands.sh", nil, all); err != nil {
 		return "", 0, err
 	}
 	s := parseScript(text)
@@ -170,7 +170,7 @@ func (c *creation) remaining(ctx context.Context, client *guest.Client) (text st
 			s.commands = c.guest.commands
 		}
 		whole := strings.NewReader(s.only(s.from(0)))
-		if err := client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "tee", guestScript}, Stdin: whole}); err != nil {
+		if err := g.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "tee", guestScript}, Stdin: whole}); err != nil {
 			return "", 0, err
 		}
 		numbers = s.afterFailure(before, c.guest.step, c.guest.tasks)

@@ -44,7 +44,7 @@ type chainLink struct {
 // chain returns an instance's disk and the layers below it.
 func chain(l state.Layout, r *state.Record) (chain []chainLink, err error) {
 	for path := l.File(r.Name, state.DiskFile); !slices.ContainsFunc(chain, func(seen chainLink) bool { return seen.path == path }); {
-		named, err := backingFile(path)
+		named, _, err := readHeader(path)
 		if err != nil {
 			return nil, err
 		}
@@ -62,25 +62,26 @@ func chain(l state.Layout, r *state.Record) (chain []chainLink, err error) {
 	return nil, errors.New("its backing files form a loop")
 }
 
-// backingFile reads the name of the backing file from a qcow2 header (QEMU's
+// readHeader returns the name of the backing file and the virtual size from a qcow2 header (QEMU's
 // docs/interop/qcow2.rst). Running qemu-img for each file would slow down every start.
-func backingFile(path string) (string, error) {
+func readHeader(path string) (backing string, bytes int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return "", err
+		return "", 0, err
 	}
 	defer f.Close()
 	var header struct {
-		Magic, Version uint32
-		Offset         int64
-		Length         uint32
+		Magic, Version      uint32
+		Offset              int64
+		Length, ClusterBits uint32
+		Size                int64
 	}
 	if binary.Read(f, binary.BigEndian, &header) != nil || header.Magic != 0x514649fb || header.Length > 1023 {
-		return "", fmt.Errorf("%s is damaged: restore it from a backup", path)
+		return "", 0, fmt.Errorf("%s is damaged: restore it from a backup", path)
 	}
 	name := make([]byte, header.Length)
 	_, err = f.ReadAt(name, header.Offset)
-	return string(name), err
+	return string(name), header.Size, err
 }
 
 // setBacking rewrites the header of a qcow2 file, and nothing else.

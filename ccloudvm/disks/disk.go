@@ -88,11 +88,11 @@ func qemuImgOutput(ctx context.Context, cmd *exec.Cmd) ([]byte, error) {
 // Overlay creates an empty disk on top of another one, which may be in use. The new disk has the
 // given size, or the backing file's if that is larger.
 func Overlay(ctx context.Context, below, path string, gib int) error {
-	base, err := readDisk(ctx, below)
+	_, least, err := readHeader(below)
 	if err != nil {
 		return err
 	}
-	_, err = qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprint(max(int64(gib)<<30, base.Bytes)))
+	_, err = qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprint(max(int64(gib)<<30, least)))
 	return err
 }
 

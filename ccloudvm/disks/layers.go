@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"os"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
 // layerUsers are the instances that need each layer, directly or below another one.
@@ -47,4 +50,29 @@ func (s Store) SweepLayers(ctx context.Context) error {
 		}
 		return store.Sweep(users)
 	})
+}
+
+// SplitMemory moves the main RAM out of a new layer's snapshot, so that VMs can map it. After an
+// error, the snapshot is unchanged.
+func (s Store) SplitMemory(ctx context.Context, l *layer.Layer) (err error) {
+	var files [3]*os.File
+	for i, name := range []string{layer.MemoryFile, layer.DevicesFile, layer.RAMFile} {
+		path := s.Layout.Layers().Path(l.Name, name)
+		if files[i], err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err != nil {
+			return err
+		}
+		defer func() {
+			files[i].Close()
+			if isOriginal := i == 0; isOriginal == (err == nil) {
+				os.Remove(path)
+			}
+		}()
+	}
+	whole, devices, ram := files[0], files[1], files[2]
+	// The size of a sparse file does not show whether a crash of the host has lost its data.
+	if err := errors.Join(qemu.SplitRAM(ctx, devices, ram, whole), ram.Sync(), devices.Sync()); err != nil {
+		return err
+	}
+	l.Memory.RAMBytes, err = ram.Seek(0, io.SeekEnd)
+	return err
 }

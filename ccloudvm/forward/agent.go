@@ -2,28 +2,24 @@ package forward
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/templates"
 )
 
-// The agent writes its greeting, and then both sides exchange frames: a kind (1 byte), a flow (4),
+// Both sides exchange frames: a kind (1 byte), a flow (4),
 // the payload's length (2) and the payload. Numbers are big-endian. An endpoint is an IPv6 or
 // IPv4-mapped address (16) and a port (2).
 const (
-	greeting = "ccloudvm-forward 1\n"
-
 	kindListeners = 'L' // to the host: for each listener, its IP protocol (1) and its endpoint
 	kindScan      = 'S' // to the guest: report the listeners now
 	kindDatagram  = 'D' // to the guest: an endpoint and data; to the host: data
@@ -32,17 +28,14 @@ const (
 	endpointSize = 18
 	maxListeners = 2048
 
-	maxPreamble = 64 << 10 // what the login shell may print before the greeting
-	sendBacklog = 256      // frames
+	sendBacklog = 256 // frames
 	// The agent reports at least every 15 seconds.
 	silenceLimit = 2 * time.Minute
 )
 
-var errNoPython = errors.New("the guest has no python3; install it")
-
-// Guest is the SSH connection to a guest. [*guest.Client] implements it.
+// Guest is a running guest; see package guestos.
 type Guest interface {
-	Run(context.Context, guest.Command) error
+	ServePorts(ctx context.Context, input io.Reader, output io.Writer) error
 	DialTCP(context.Context, netip.AddrPort) (guest.Stream, error)
 }
 
@@ -66,10 +59,6 @@ func (a *agent) send(kind byte, flow uint32, payload []byte) {
 
 // run runs the agent until it fails or ctx ends, and passes on its reports. It never returns nil.
 func (a *agent) run(ctx context.Context, g Guest, report func(listeners)) error {
-	script, err := templates.Read("ccloudvm/forward.py")
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	stdin, toAgent := io.Pipe()
 	fromAgent, stdout := io.Pipe()
@@ -79,16 +68,7 @@ func (a *agent) run(ctx context.Context, g Guest, report func(listeners)) error 
 	})
 	var group sync.WaitGroup
 	group.Go(func() {
-		// The script comes on standard input, which keeps it out of the guest's `ps`.
-		load := fmt.Sprintf("import sys; exec(sys.stdin.buffer.read(%d))", len(script))
-		var stderr lastWords
-		err := g.Run(ctx, guest.Command{
-			Argv:   []string{"python3", "-I", "-S", "-c", load, "ccloudvm-ports"},
-			Stdin:  io.MultiReader(strings.NewReader(script), stdin),
-			Stdout: stdout,
-			Stderr: &stderr,
-		})
-		cancel(agentError(err, &stderr))
+		cancel(cmp.Or(g.ServePorts(ctx, stdin, stdout), errors.New("the port agent in the guest exited")))
 	})
 	group.Go(func() {
 		for {
@@ -112,43 +92,9 @@ func (a *agent) run(ctx context.Context, g Guest, report func(listeners)) error 
 	return context.Cause(ctx)
 }
 
-func agentError(err error, stderr *lastWords) error {
-	var exit *guest.ExitError
-	switch {
-	case errors.As(err, &exit) && exit.Code == 127:
-		return errNoPython
-	case err == nil || exit != nil:
-		return fmt.Errorf("the port agent in the guest exited: %q", stderr.line())
-	}
-	return err
-}
-
-// lastWords keeps the end of what is written to it.
-type lastWords struct{ text []byte }
-
-func (w *lastWords) Write(b []byte) (int, error) {
-	w.text = append(w.text, b...)
-	w.text = w.text[max(0, len(w.text)-200):]
-	return len(b), nil
-}
-
-func (w *lastWords) line() []byte {
-	text := bytes.TrimSpace(w.text)
-	return text[bytes.LastIndexByte(text, '\n')+1:]
-}
-
 // receive handles the agent's output until it ends or breaks the protocol.
 func (a *agent) receive(output io.Reader, report func(listeners)) error {
 	r := bufio.NewReader(output)
-	for seen := []byte(nil); !bytes.HasSuffix(seen, []byte(greeting)); {
-		b, err := r.ReadByte()
-		if err != nil {
-			return err
-		}
-		if seen = append(seen, b); len(seen) > maxPreamble {
-			return errors.New("the port agent in the guest sent no greeting")
-		}
-	}
 	buffer := make([]byte, 1<<16)
 	for {
 		var header [headerSize]byte

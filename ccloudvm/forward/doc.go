@@ -7,8 +7,9 @@
 // opens an automatic forward for each port that the guest listens on, from the instance's own
 // address. Only the ports that a command selects are also forwarded from [Localhost].
 //
-// An agent in the guest (templates/ccloudvm/forward.py) reports the listeners and relays UDP. TCP
-// uses SSH's direct-tcpip channels. The guest is not trusted: all that it sends is bounded.
+// An agent in the guest (templates/ccloudvm/guestd/forward.py) reports the listeners and relays
+// UDP. TCP uses SSH's direct-tcpip channels. The guest is not trusted: all that it sends is
+// bounded.
 //
 // Commands talk to the forwarder through a control socket, with [List] and [Hold].
 package forward

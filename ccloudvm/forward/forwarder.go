@@ -201,7 +201,7 @@ func (f *Forwarder) retry(ctx context.Context) {
 func (f *Forwarder) scan(ctx context.Context) {
 	f.mu.Lock()
 	reported, futile := f.reported.next(), !f.config.needsAgent() || f.failure != nil
-	if f.listeners != nil { // an agent that is starting reports anyway, and must not get frames yet
+	if f.listeners != nil { // an agent that is starting reports anyway
 		f.link.agent.send(kindScan, 0, nil)
 	}
 	f.mu.Unlock()

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,8 +19,8 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // own is the instance's address in these tests.
@@ -53,20 +52,19 @@ func (q *fakeQEMU) has(f qemu.Forward) bool {
 // localGuest is this machine. It runs the real agent, unless it has output to play.
 type localGuest struct{ output chan []byte }
 
-func (g localGuest) Run(ctx context.Context, c guest.Command) error {
+func (g localGuest) ServePorts(ctx context.Context, input io.Reader, output io.Writer) error {
 	if g.output == nil {
-		cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Stdin, c.Stdout, c.Stderr
+		cmd := vmtest.Python(ctx, "-c", "import forward, worker; worker.REPLY = 2; forward.main()")
+		cmd.Stdin, cmd.Stdout = input, output
 		return cmd.Run()
 	}
-	go io.Copy(io.Discard, c.Stdin)
-	io.WriteString(c.Stdout, "Welcome from .bashrc\n"+greeting)
+	go io.Copy(io.Discard, input)
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case b := <-g.output:
-			c.Stdout.Write(b)
+			output.Write(b)
 		}
 	}
 }
@@ -225,11 +223,9 @@ func TestUDPRepliesReachTheirClients(t *testing.T) {
 
 func TestAgentReadsProcWithoutSockDiag(t *testing.T) {
 	require.Command(t, "python3")
-	script, err := templates.Read("ccloudvm/forward.py")
-	require.NoError(t, err)
 	v4, v6 := upperTCP(t, "tcp4", "127.0.0.1:0"), upperTCP(t, "tcp6", "[::1]:0")
-	scan := "NETLINK_SOCK_DIAG = -1; sys.stdout.buffer.write(Scanner().scan())"
-	out, err := exec.Command("python3", "-c", "__name__ = 'test'\n"+script+scan).Output()
+	scan := "import forward, sys; forward.NETLINK_SOCK_DIAG = -1; sys.stdout.buffer.write(forward.Scanner().scan())"
+	out, err := vmtest.Python(t.Context(), "-c", scan).Output()
 	require.NoError(t, err)
 	found, err := parseListeners(out)
 	require.NoError(t, err)
@@ -341,12 +337,11 @@ func TestFlowsAreBounded(t *testing.T) {
 
 func TestMalformedOutputEndsTheAgent(t *testing.T) {
 	for name, tt := range map[string]struct{ output, want string }{
-		"endless preamble":   {strings.Repeat("x", maxPreamble+1), "no greeting"},
-		"unknown frame":      {greeting + string(frame('?', nil)), "unknown kind"},
-		"partial listener":   {greeting + string(frame(kindListeners, []byte{6})), "malformed"},
-		"port 0":             {greeting + string(listensOn(0)), "malformed"},
-		"too many listeners": {greeting + string(listensOn(slices.Repeat([]uint16{80}, maxListeners+1)...)), "malformed"},
-		"reply to nobody":    {greeting + string(frame(kindDatagram, []byte("x"))), "EOF"},
+		"unknown frame":      {string(frame('?', nil)), "unknown kind"},
+		"partial listener":   {string(frame(kindListeners, []byte{6})), "malformed"},
+		"port 0":             {string(listensOn(0)), "malformed"},
+		"too many listeners": {string(listensOn(slices.Repeat([]uint16{80}, maxListeners+1)...)), "malformed"},
+		"reply to nobody":    {string(frame(kindDatagram, []byte("x"))), "EOF"},
 	} {
 		err := newAgent().receive(strings.NewReader(tt.output), func(l listeners) { t.Errorf("%s: reported %v", name, l) })
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -357,8 +352,8 @@ func TestMalformedOutputEndsTheAgent(t *testing.T) {
 
 type guestWithoutPython struct{ localGuest }
 
-func (guestWithoutPython) Run(context.Context, guest.Command) error {
-	return &guest.ExitError{Code: 127}
+func (guestWithoutPython) ServePorts(context.Context, io.Reader, io.Writer) error {
+	return errors.New("the guest has no python3")
 }
 
 func TestMissingPythonIsReported(t *testing.T) {

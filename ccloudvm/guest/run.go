@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
@@ -41,6 +42,10 @@ type Command struct {
 	Stdout, Stderr io.Writer // nil discards
 
 	Terminal *Terminal // with a terminal, the guest merges both outputs into Stdout
+
+	// Grace is how long Run still waits for the command after it has sent SIGTERM. Then it sends
+	// SIGKILL. If Grace is zero, Run returns at once, and the command ends by itself.
+	Grace time.Duration
 }
 
 // ExitError reports that the program exited with a non-zero status.
@@ -62,17 +67,38 @@ func (e *ExitError) Error() string {
 //
 // Run returns when the command has ended, even if Stdin then still waits for input.
 func (c *Client) Run(ctx context.Context, cmd Command) error {
+	return cmd.RunWith(func(line string, stdout, stderr io.Writer) error {
+		cmd.Stdout, cmd.Stderr = stdout, stderr
+		return c.run(ctx, line, cmd)
+	})
+}
+
+// RunWith runs the command over a transport, which passes a line to the user's login shell as sshd
+// does. An empty line means the shell itself. The transport returns an [*ExitError] like
+// [Client.Run].
+func (cmd Command) RunWith(transport func(line string, stdout, stderr io.Writer) error) error {
 	line, err := cmd.line()
 	if err != nil {
 		return err
 	}
+	stdout, stderr := cmd.outputs()
+	err = transport(line, stdout, stderr)
+	exit, failed := errors.AsType[*ExitError](err)
+	// A shutdown may kill a working shell, or make sshd exit with 254.
+	if out, marked := stdout.(*afterMarker); marked && (err == nil || failed && exit.Code < 128) && !out.seen {
+		return ErrShell
+	}
+	return err
+}
+
+func (c *Client) run(ctx context.Context, line string, cmd Command) error {
 	kind := c.terminalType(ctx, cmd.Terminal)
 	session, err := c.session(ctx)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
-	session.Stdout, session.Stderr = cmd.outputs()
+	session.Stdout, session.Stderr = cmd.Stdout, cmd.Stderr
 	input, err := session.StdinPipe()
 	if err != nil {
 		return c.lost(err)
@@ -98,13 +124,7 @@ func (c *Client) Run(ctx context.Context, cmd Command) error {
 	go feed(input, cmd.Stdin)
 	ended := make(chan error, 1)
 	go func() { ended <- session.Wait() }()
-	err = c.await(ctx, session, cmd.Terminal, ended)
-	exit, failed := errors.AsType[*ExitError](err)
-	// A shutdown may kill a working shell, or make sshd exit with 254.
-	if out, marked := session.Stdout.(*afterMarker); marked && (err == nil || failed && exit.Code < 128) && !out.seen {
-		return ErrShell
-	}
-	return err
+	return c.await(ctx, session, cmd, ended)
 }
 
 // outputs returns the writers for the session, which writes to them from two goroutines.
@@ -141,10 +161,10 @@ func feed(pipe io.WriteCloser, stdin io.Reader) {
 	pipe.Close()
 }
 
-func (c *Client) await(ctx context.Context, session *ssh.Session, t *Terminal, ended <-chan error) error {
+func (c *Client) await(ctx context.Context, session *ssh.Session, cmd Command, ended <-chan error) error {
 	var resize <-chan Window
-	if t != nil {
-		resize = t.Resize
+	if cmd.Terminal != nil {
+		resize = cmd.Terminal.Resize
 	}
 	for {
 		select {
@@ -158,6 +178,13 @@ func (c *Client) await(ctx context.Context, session *ssh.Session, t *Terminal, e
 			session.WindowChange(w.Rows, w.Columns)
 		case <-ctx.Done():
 			session.Signal(ssh.SIGTERM)
+			if cmd.Grace > 0 {
+				select {
+				case <-ended:
+				case <-time.After(cmd.Grace):
+					session.Signal(ssh.SIGKILL)
+				}
+			}
 			session.Close()
 			return context.Cause(ctx)
 		}

@@ -2,19 +2,15 @@ package guestos
 
 import (
 	"context"
-	"fmt"
 	"time"
-
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/templates"
 )
 
-// SetClock gives a guest the host's time.
-func SetClock(ctx context.Context, client *guest.Client) error {
-	script, err := templates.Read("ccloudvm/clock.sh")
-	if err != nil {
+// SetClock gives the guest the host's time, unless it is right to a second.
+func (g *Guest) SetClock(ctx context.Context) error {
+	if _, err := g.Guestd(ctx); err != nil { // first, because that may take a while
 		return err
 	}
-	now := fmt.Sprintf("%.3f", float64(time.Now().UnixMilli())/1000)
-	return client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script, "clock", now}})
+	return g.call(ctx, "clock", object{"now": now()}, nil)
 }
+
+func now() float64 { return float64(time.Now().UnixMicro()) / 1e6 }

@@ -2,12 +2,10 @@ package guestos
 
 import (
 	"context"
-
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 )
 
 // GrowRoot grows the root file system. If it was full, it also restarts the failed services.
-func GrowRoot(ctx context.Context, client *guest.Client, wasFull bool) error {
+func GrowRoot(ctx context.Context, client Runner, wasFull bool) error {
 	_, err := AsRoot(ctx, client, "grow.sh", nil)
 	if err == nil && wasFull {
 		_, _ = AsRoot(ctx, client, "revive.sh", nil) // a service may have failed for another reason

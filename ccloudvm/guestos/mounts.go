@@ -2,48 +2,11 @@ package guestos
 
 import (
 	"context"
-	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
-
-// InFstab escapes a path as fstab(5) and /proc/mounts do.
-func InFstab(path string) string { return strings.NewReplacer(" ", `\040`, `\`, `\134`).Replace(path) }
-
-// Unmount unmounts shares in the guest, and removes them from its fstab.
-func Unmount(ctx context.Context, client *guest.Client, shares []ccloudvm.Share) error {
-	if len(shares) == 0 {
-		return nil
-	}
-	var paths, listed []string
-	for _, s := range shares {
-		paths, listed = append(paths, s.InGuest()), append(listed, InFstab(s.InGuest()))
-	}
-	_, err := AsRoot(ctx, client, "unshare.sh", nil, paths...)
-	if err == nil {
-		_, err = AsRoot(ctx, client, "unmount.sh", nil, listed...)
-	}
-	return err
-}
-
-// SetBinds replaces the guest's bind mounts with binds. It deletes no data.
-func SetBinds(ctx context.Context, client *guest.Client, user string, binds []state.Bind) error {
-	words := []string{user}
-	for _, b := range binds {
-		mode := "rw"
-		if b.ReadOnly {
-			mode = "ro"
-		}
-		words = append(words, b.From, b.To, InFstab(b.From)+" "+InFstab(b.To)+" none bind,nofail,"+mode)
-	}
-	if _, err := AsRoot(ctx, client, "binds.sh", nil, words...); err != nil {
-		return ccloudvm.GuestError(err, "cannot change the project's directories in the guest: %v", err)
-	}
-	return nil
-}
 
 // NinePOptions are the options of a 9p mount (ADR 27). cache=mmap allows shared mappings, which
 // SQLite needs. Since Linux 6.4 it also caches reads and writes, unless directio is set; older
@@ -65,3 +28,55 @@ func GuestMount(m ccloudvm.Mount, backend ccloudvm.Backend) workload.Mount {
 
 // VirtiofsOptions are the options of a virtiofs mount. mount.sh recognizes the type by them.
 const VirtiofsOptions = "defaults,nofail"
+
+// formerOptions are the options of 9p mounts in releases without shared mappings.
+const formerOptions = "trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail"
+
+// Mount mounts the shares that the guest lacks, and adds them to its fstab. It returns the tags of
+// new 9p shares if the guest's kernel has no 9p.
+func (g *Guest) Mount(ctx context.Context, mounts []workload.Mount) (unsupported []string, err error) {
+	if len(mounts) == 0 {
+		return nil, nil
+	}
+	var lines [][4]string
+	for _, m := range mounts {
+		lines = append(lines, [4]string{m.Tag, m.InGuest(), m.Type, m.Options})
+	}
+	var ours []string
+	for _, options := range []string{NinePOptions, VirtiofsOptions, formerOptions} {
+		ours = append(ours, options, options+",ro")
+	}
+	err = g.call(ctx, "mount", object{"shares": lines, "our_options": ours}, &unsupported)
+	return unsupported, err
+}
+
+// Unmount unmounts shares. With forget, it also removes them from the guest's fstab.
+func (g *Guest) Unmount(ctx context.Context, paths []string, forget bool) error {
+	if len(paths) == 0 {
+		return nil
+	}
+	return g.call(ctx, "unmount", object{"paths": paths, "forget": forget}, nil)
+}
+
+// Busy names the processes whose working directory is in one of the paths.
+func (g *Guest) Busy(ctx context.Context, paths []string) (processes []string, err error) {
+	err = g.call(ctx, "busy", object{"paths": paths}, &processes)
+	return processes, err
+}
+
+// SetBinds replaces the guest's bind mounts with binds. It deletes no data.
+func (g *Guest) SetBinds(ctx context.Context, user string, binds []state.Bind) error {
+	if err := g.call(ctx, "binds", object{"user": user, "binds": list(binds)}, nil); err != nil {
+		return ccloudvm.GuestError(err, "cannot change the project's directories in the guest: %v", err)
+	}
+	return nil
+}
+
+// Bound reports whether all of these bind mounts are in place.
+func (g *Guest) Bound(ctx context.Context, binds []state.Bind) (bound bool, err error) {
+	err = g.call(ctx, "bound", object{"binds": list(binds)}, &bound)
+	return bound, err
+}
+
+// list keeps a nil slice from becoming JSON's null.
+func list[T any](items []T) []T { return append([]T{}, items...) }

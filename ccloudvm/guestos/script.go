@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
+	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -15,33 +15,39 @@ import (
 // ErrCut means that the guest went away during a command, as it does when it reboots.
 var ErrCut = errors.New("the guest keeps rebooting")
 
-// ScriptLimit is the deadline of a script whose caller sets none.
-const ScriptLimit = 10 * time.Minute
-
 // AsRoot runs a script of the templates in the guest and returns what it prints.
-func AsRoot(ctx context.Context, client *guest.Client, name string, input io.Reader, args ...string) (string, error) {
+func AsRoot(ctx context.Context, r Runner, name string, input io.Reader, args ...string) (string, error) {
 	text, err := templates.Read("ccloudvm/" + name)
 	if err != nil {
 		return "", err
 	}
-	if _, limited := ctx.Deadline(); !limited {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, ScriptLimit, ccloudvm.TimeoutError("%s did not finish in the guest within %v", name, ScriptLimit))
-		defer cancel()
-	}
+	ctx, cancel := withDefaultLimit(ctx, name)
+	defer cancel()
 	var out guest.Output
 	var complaint guest.Tail
-	command := guest.Command{Argv: append([]string{"sudo", "-n", "sh", "-c", text, name}, args...), Stdin: input, Stdout: &out, Stderr: &complaint}
-	err = client.Run(ctx, command)
-	var exit *guest.ExitError
+	err = r.Run(ctx, guest.Command{Argv: append([]string{"sudo", "-n", "sh", "-c", text, name}, args...), Stdin: input, Stdout: &out, Stderr: &complaint})
+	exit, exited := errors.AsType[*guest.ExitError](err)
 	switch {
 	case err == nil && out.Truncated:
 		return "", ccloudvm.GuestError(nil, "%s printed too much output in the guest", name)
 	case err == nil || ctx.Err() != nil || errors.Is(err, guest.ErrShell):
-	case !errors.As(err, &exit) || exit.Signal != "" || exit.Code >= 128:
+	case !exited || exit.Code >= 128 && goingDown(ctx, r):
 		err = fmt.Errorf("%w: %w", ErrCut, err)
 	case complaint.String() != "":
 		err = fmt.Errorf("%w: %s", err, &complaint)
 	}
 	return out.String(), err
+}
+
+// goingDown reports whether a guest is shutting down, which kills scripts with a signal.
+func goingDown(ctx context.Context, r Runner) bool {
+	var out guest.Output
+	err := r.Run(ctx, guest.Command{Argv: []string{"sh", "-c", "systemctl is-system-running; exit 0"}, Stdout: &out})
+	return err != nil || strings.TrimSpace(out.String()) == "stopping"
+}
+
+// Script returns the command that runs a script of the templates as the user.
+func Script(name string, args ...string) (guest.Command, error) {
+	text, err := templates.Read("ccloudvm/" + name)
+	return guest.Command{Argv: append([]string{"sh", "-c", text, name}, args...)}, err
 }

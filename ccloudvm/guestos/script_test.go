@@ -1,10 +1,11 @@
-package guestos
+package guestos_test
 
 import (
-	"os"
+	"errors"
 	"strings"
 	"testing"
 
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -17,37 +18,31 @@ func TestScriptOutputIsBounded(t *testing.T) {
 		`seq 99999 >&2; printf '\033end' >&2; exit 1`: "99999\nend",
 	} {
 		g.Write("bin/sudo", "#!/bin/sh\n"+program)
-		out, err := AsRoot(t.Context(), client, "commands.sh", nil)
+		out, err := guestos.AsRoot(t.Context(), client, "commands.sh", nil)
 		if out != "" || err == nil || len(err.Error()) > 5000 || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %d bytes, %.200v", program, len(out), err)
 		}
 	}
 }
 
-// An fstab that is rewritten in place is lost if the guest's disk is full.
-func TestFstabIsReplacedAtomically(t *testing.T) {
+// A shutdown kills a script with a signal, but so may the script's own fault.
+func TestScriptWithAHighStatus(t *testing.T) {
 	g := vmtest.NewFakeGuest(t, t.TempDir())
-	client := g.Connect()
-	g.Runs("mkdir /etc/ /proc/")
-	g.Write("bin/umount", "#!/bin/sh\n")
-	g.Write("proc/mounts", "src /mnt 9p rw\n")
-	const root = "/dev/vda / ext4 rw 0 1\n"
-	g.Write("etc/fstab", root+"src /mnt 9p trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail 0 0\n")
-	for _, step := range []struct {
-		script, want string
-		args         []string
-	}{
-		{"mount.sh", root + "src /mnt 9p " + NinePOptions + " 0 0\n", []string{"src", g.Root, "/mnt", NinePOptions}},
-		{"mount.sh", root + "src /mnt virtiofs defaults,nofail,ro 0 0\n", []string{"src", g.Root, "/mnt", VirtiofsOptions + ",ro"}},
-		{"mount.sh", root + "src /mnt virtiofs defaults,nofail 0 0\n", []string{"src", g.Root, "/mnt", VirtiofsOptions}},
-		{"unmount.sh", root, []string{"/mnt"}},
-	} {
-		g.Runs("ln -f /etc/fstab before")
-		_, err := AsRoot(t.Context(), client, step.script, nil, step.args...)
-		require.NoError(t, err)
-		if text, err := os.ReadFile(g.Root + "/etc/fstab"); err != nil || string(text) != step.want {
-			t.Errorf("after %s: %q, %v", step.script, text, err)
+	g.Write("bin/sudo", "#!/bin/sh\necho no repository >&2; exit 128")
+	for state, cut := range map[string]bool{"running": false, "stopping": true} {
+		g.Write("state", state)
+		_, err := guestos.AsRoot(t.Context(), g.Connect(), "commands.sh", nil)
+		if errors.Is(err, guestos.ErrCut) != cut || !cut && !strings.Contains(err.Error(), "no repository") {
+			t.Errorf("while the guest is %s: %v", state, err)
 		}
-		g.Runs("! [ before -ef /etc/fstab ]")
+	}
+}
+
+// TestGuestdEditsFiles runs testdata/edits.py, which checks the operations that edit a guest's
+// files.
+func TestGuestdEditsFiles(t *testing.T) {
+	require.Command(t, "python3")
+	if out, err := vmtest.Python(t.Context(), "testdata/edits.py", t.TempDir()).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // InstallTools installs mise and the tools for the guest's user, and puts them on the PATH. It
 // downloads only what is missing.
-func InstallTools(ctx context.Context, client *guest.Client, tools ccloudvm.Tools) error {
+func InstallTools(ctx context.Context, client Runner, tools ccloudvm.Tools) error {
 	script, err := templates.Read("ccloudvm/tools.py")
 	if err != nil {
 		return err

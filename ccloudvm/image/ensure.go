@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -55,6 +56,10 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 	case r.Policy == BuildOnly && e.Suite == "":
 		return Image{}, fmt.Errorf("image %s cannot be built on this machine", e.Name)
 	case r.Policy == BuildOnly:
+		if img, ok := s.builtFor(recipe, r.Policy); ok && len(recipe.Packages) > 0 {
+			img.Name, img.Why = e.Name, "a build was requested"
+			return img, nil
+		}
 		return s.buildFor(ctx, e, recipe, "a build was requested", report)
 	case r.Policy == DownloadOnly || e.Suite == "":
 		return s.Fetch(ctx, e.Source, report)
@@ -62,12 +67,10 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 	if err := recipe.check(); err != nil {
 		return Image{}, err
 	}
-	digest, err := recipe.digest()
-	if err != nil {
+	if _, err := recipe.digest(); err != nil {
 		return Image{}, err
 	}
-	// made before, because the site could not be reached
-	if img, ok := s.built(digest); ok {
+	if img, ok := s.builtFor(recipe, r.Policy); ok {
 		img.Name = e.Name
 		return img, nil
 	}
@@ -90,6 +93,34 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 		return Image{}, fmt.Errorf("image %s could be neither downloaded nor built: %w", e.Name, errors.Join(err, buildErr))
 	}
 	return img, nil
+}
+
+// builtFor returns the image of a recipe, if it was built. The image without its packages also
+// serves if it has them anyway, or if it is preferred and the policy allows a download, which
+// would lack them too.
+func (s *Store) builtFor(r Recipe, policy Policy) (Image, bool) {
+	if img, ok := s.built(r.Digest()); ok {
+		return img, true
+	}
+	plain := r
+	plain.Packages = nil
+	img, ok := s.built(plain.Digest())
+	img.Packages = slices.DeleteFunc(slices.Clone(r.Packages), func(name string) bool { return !slices.Contains(r.base(), name) })
+	_, err := os.Stat(s.preference(img))
+	return img, ok && (len(img.Packages) == len(r.Packages) || err == nil && policy == Auto)
+}
+
+// Prefer makes [Store.Ensure] use a built image also for requests with more packages, instead of
+// downloading or building another.
+func (s *Store) Prefer(img Image) error {
+	if filepath.Dir(img.Disk) != s.builtDir(img.Digest) { // it is in a read-only store
+		return nil
+	}
+	return os.WriteFile(s.preference(img), nil, 0o644)
+}
+
+func (s *Store) preference(img Image) string {
+	return filepath.Join(s.builtDir(img.Digest), "preferred")
 }
 
 // earlier finds the newest image, with a kernel beside it, that other scripts built from the same
@@ -117,7 +148,7 @@ func (s *Store) Held(r Request) (Image, bool) {
 			return Image{}, false
 		}
 		recipe := Recipe{Suite: e.Suite, Packages: r.Packages, Arch: r.Arch}
-		if img, ok := s.built(recipe.Digest()); ok && r.Policy != DownloadOnly {
+		if img, ok := s.builtFor(recipe, r.Policy); ok && r.Policy != DownloadOnly {
 			return img, true
 		}
 		source = e.Source

@@ -9,6 +9,8 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestd"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
@@ -28,16 +30,35 @@ func (m *Manager) writeAccess(r *state.Record) error {
 }
 
 // Enter connects to the guest of a running instance. It waits as long as a boot may take.
-func (m *Manager) Enter(ctx context.Context, name string) (*guest.Client, error) {
-	r, run, err := m.loadRunning(name)
+func (m *Manager) Enter(ctx context.Context, name string) (*guestos.Guest, error) {
+	r, limit, err := m.enterable(ctx, name)
 	if err != nil {
 		return nil, err
 	}
+	return m.reach(ctx, r, limit, m.Waiting)
+}
+
+// enterable returns the record of a running instance, and how long a login may take.
+func (m *Manager) enterable(ctx context.Context, name string) (*state.Record, time.Duration, error) {
+	r, run, err := m.loadRunning(name)
+	if err != nil {
+		return nil, 0, err
+	}
+	m.replaceSupervisor(ctx, r)
 	limit := run.Stretch(state.SSHLimit)
 	if !run.Woken && run.Accepted.IsZero() { // it may still be waiting for its network
 		limit += max(0, state.OnlineTimer-time.Since(run.Started)).Round(time.Second)
 	}
-	return m.dialReporting(ctx, r, limit, m.Waiting)
+	return r, limit, nil
+}
+
+// EnterSSH is like [Manager.Enter], but only logs in.
+func (m *Manager) EnterSSH(ctx context.Context, name string) (*guest.Client, error) {
+	r, limit, err := m.enterable(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return m.awaitLogin(ctx, r, limit, m.Waiting)
 }
 
 func (m *Manager) loadRunning(name string) (*state.Record, state.Run, error) {
@@ -65,15 +86,47 @@ const loginPatience = 5 * time.Second
 // anybody logs in.
 const refusalLimit = 10 * time.Second
 
-// dial logs in to a guest that may still be booting. It gives up after limit, or as soon as it is
-// clear that the guest will not accept the login.
-func (m *Manager) dial(ctx context.Context, r *state.Record, limit time.Duration) (*guest.Client, error) {
-	return m.dialReporting(ctx, r, limit, nil)
+// guestOf returns a guest without connecting to it. A login waits for up to limit.
+func (m *Manager) guestOf(r *state.Record, limit time.Duration, report Report) *guestos.Guest {
+	return &guestos.Guest{
+		Login: func(ctx context.Context) (*guest.Client, error) { return m.awaitLogin(ctx, r, limit, report) },
+		Resident: func(ctx context.Context) (*guestd.Session, error) {
+			ctx, cancel := context.WithTimeout(ctx, limit)
+			defer cancel()
+			return guestos.DialRelay(ctx, m.Layout.Socket(r.Name, state.RelaySocket), true)
+		},
+	}
 }
 
-// dialReporting is like dial, but reports the progress of a long wait.
-func (m *Manager) dialReporting(ctx context.Context, r *state.Record, limit time.Duration, report Report) (*guest.Client, error) {
+// reach connects to a guest through guestd if that answers promptly, and otherwise logs in.
+func (m *Manager) reach(ctx context.Context, r *state.Record, limit time.Duration, report Report) (*guestos.Guest, error) {
+	run, _ := m.Layout.Run(r.Name)
+	prompt, cancel := context.WithTimeout(ctx, min(run.Stretch(time.Second), loginPatience))
+	defer cancel()
+	session, err := guestos.DialRelay(prompt, m.Layout.Socket(r.Name, state.RelaySocket), false)
+	if err != nil {
+		return m.dial(ctx, r, limit, report)
+	}
+	g := m.guestOf(r, limit, report)
+	g.Use(session)
+	return g, nil
+}
+
+// dial returns a guest once it has accepted a login.
+func (m *Manager) dial(ctx context.Context, r *state.Record, limit time.Duration, report Report) (*guestos.Guest, error) {
+	g := m.guestOf(r, limit, report)
+	if _, err := g.SSH(ctx); err != nil {
+		return nil, err
+	}
+	return g, nil
+}
+
+// awaitLogin logs in to a guest that may still be booting, and reports the progress of a long wait.
+// It gives up after limit, or as soon as it is clear that the guest will not accept the login.
+func (m *Manager) awaitLogin(ctx context.Context, r *state.Record, limit time.Duration, report Report) (*guest.Client, error) {
 	report = report.serialized()
+	ctx, stop := m.UntilPaused(ctx, r.Name)
+	defer stop()
 	access, err := m.access(r)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,14 @@ type Authorities struct {
 }
 
 // Authorities reads the host's trust store, SSL_CERT_FILE and SSL_CERT_DIR.
-func (c Caller) Authorities() (a Authorities) {
+func (c Caller) Authorities() Authorities {
+	if c.authorities != nil {
+		return c.authorities()
+	}
+	return c.readAuthorities()
+}
+
+func (c Caller) readAuthorities() (a Authorities) {
 	seen, size := map[string]bool{}, 0
 	add := func(source, path string) (found bool) {
 		blocks, err := readCertificates(path)

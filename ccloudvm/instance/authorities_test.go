@@ -17,6 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -44,7 +45,7 @@ func authoritiesOf(t *testing.T, variable string, files map[string]string) Autho
 	return Caller{Root: root, Getenv: func(name string) string { return environment[name] }}.Authorities()
 }
 
-func trusting(certificates ...string) proxySettings {
+func trusting(certificates ...string) guestos.Proxy {
 	return new(Manager).proxySettings(&state.Record{}, proxyNote{Authorities: certificates})
 }
 
@@ -87,7 +88,7 @@ func TestAuthoritiesFitIntoOneArgument(t *testing.T) {
 		bundle += last
 	}
 	got := authoritiesOf(t, "SSL_CERT_FILE", map[string]string{"own": bundle})
-	script, err := trusting(got.PEM...).script()
+	script, err := trusting(got.PEM...).Script()
 	require.NoError(t, err)
 	if got.Problem == nil || !slices.Contains(got.PEM, last) || len(script)+2*maxNames > 128<<10 {
 		t.Errorf("%d certificates in a script of %d bytes: %v", len(got.PEM), len(script), got.Problem)

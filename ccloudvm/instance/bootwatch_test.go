@@ -52,7 +52,7 @@ func TestDialNamesTheCause(t *testing.T) {
 					console.WriteString(tt.console)
 				}
 			}()
-			if _, err := m.dial(t.Context(), r, time.Hour); !errors.Is(err, ccloudvm.ErrGuest) || !strings.Contains(err.Error(), tt.want) {
+			if _, err := m.dial(t.Context(), r, time.Hour, nil); !errors.Is(err, ccloudvm.ErrGuest) || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("dial = %v, want %q", err, tt.want)
 			}
 		})

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
@@ -27,6 +28,8 @@ type Caller struct {
 	Release       string // the version that `go install` made it of, if any
 	SearchDomains []string
 	Root          string // root directory for finding the host's trust store; empty to skip it
+
+	authorities func() Authorities // if not nil, reads the trust store only once
 }
 
 // CallerOfProcess describes the user of this process.
@@ -40,6 +43,7 @@ func CallerOfProcess() Caller {
 	}
 	c.WorkDir, _ = os.Getwd()
 	c.Program, _ = os.Executable()
+	c.authorities = sync.OnceValue(c.readAuthorities)
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
@@ -31,14 +32,14 @@ func (m *Manager) runCommands(ctx context.Context, r *state.Record, booted bool,
 	ctx, cancel := context.WithTimeoutCause(ctx, limit,
 		ccloudvm.TimeoutError("the per_instance and per_boot commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
 	defer cancel()
-	client, err := m.dial(ctx, r, state.Stretch(run.Accelerator, state.SSHLimit))
+	g, err := m.reach(ctx, r, state.Stretch(run.Accelerator, state.SSHLimit), nil)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer g.Close()
 	each := func(commands []ccloudvm.Command) error {
 		for _, command := range commands {
-			if err := runCommand(ctx, client, r, command, report); err != nil {
+			if err := runCommand(ctx, g, r, command, report); err != nil {
 				return err
 			}
 		}
@@ -71,12 +72,12 @@ func commandVariables(r *state.Record) []string {
 	return variables
 }
 
-func runCommand(ctx context.Context, client *guest.Client, r *state.Record, command ccloudvm.Command, report Report) error {
+func runCommand(ctx context.Context, g *guestos.Guest, r *state.Record, command ccloudvm.Command, report Report) error {
 	task := cmp.Or(command.Task, strings.SplitN(command.Run, "\n", 2)[0])
 	var said guest.Output
 	var complained guest.Tail
 	err := report.task(task, func() error {
-		return client.Run(ctx, guest.Command{
+		return g.Run(ctx, guest.Command{
 			Argv:   slices.Concat([]string{"sudo", "-n", "env"}, commandVariables(r), []string{"sh", "-c", command.Run}),
 			Stdout: &said, Stderr: &complained,
 		})

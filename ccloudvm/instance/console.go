@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -83,10 +84,10 @@ func (m *Manager) withMonitor(ctx context.Context, name, socket string, work fun
 }
 
 // checkRoot warns if the guest's user cannot run commands as root, which mounts and networks need.
-func checkRoot(ctx context.Context, client *guest.Client, r *state.Record, limit time.Duration, report Report) {
+func checkRoot(ctx context.Context, g *guestos.Guest, r *state.Record, limit time.Duration, report Report) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	err := client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "true"}})
+	err := g.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "true"}})
 	if errors.Is(err, guest.ErrShell) {
 		report.say(Message, "warning: %v; %s", err, state.ConsoleHint(r.Name))
 	} else if _, failed := errors.AsType[*guest.ExitError](err); failed {

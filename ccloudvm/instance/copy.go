@@ -69,14 +69,14 @@ func (d *Draft) sendCopy(ctx context.Context, report Report) error {
 		return nil
 	}
 	if r.Copy.Sent == "" {
-		client, err := d.m.Enter(ctx, r.Name)
+		g, err := d.m.Enter(ctx, r.Name)
 		if err != nil {
 			return err
 		}
-		defer client.Close()
+		defer g.Close()
 		ctx, cancel := context.WithTimeout(ctx, Limit(ctx, state.SetUpLimit))
 		defer cancel()
-		if err := report.task("Copying the checkout", func() error { return r.Copy.Send(ctx, client) }); err != nil {
+		if err := report.task("Copying the checkout", func() error { return r.Copy.Send(ctx, g) }); err != nil {
 			return ccloudvm.GuestError(err, "cannot copy %s to the guest: %v", r.Copy.Dir, err)
 		}
 	}
@@ -98,8 +98,8 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 	}
 	var work gitcopy.Work
 	if err = m.startCopy(ctx, name); err == nil {
-		err = m.withCopy(ctx, r, func(ctx context.Context, client *guest.Client) (err error) {
-			work, err = r.Copy.Unfetched(ctx, client)
+		err = m.withCopy(ctx, r, func(ctx context.Context, g *guestos.Guest) (err error) {
+			work, err = r.Copy.Unfetched(ctx, g)
 			return err
 		})
 	}
@@ -154,20 +154,20 @@ func (m *Manager) startCopy(ctx context.Context, name string) (err error) {
 
 // rescue fetches all work in an instance's copy, and returns the host's refs that have it.
 func (m *Manager) rescue(ctx context.Context, r *state.Record) (refs []string, err error) {
-	err = m.withCopy(ctx, r, func(ctx context.Context, client *guest.Client) (err error) {
-		refs, err = r.Copy.Rescue(ctx, client)
+	err = m.withCopy(ctx, r, func(ctx context.Context, g *guestos.Guest) (err error) {
+		refs, err = r.Copy.Rescue(ctx, g)
 		return err
 	})
 	return refs, err
 }
 
-func (m *Manager) withCopy(ctx context.Context, r *state.Record, work func(context.Context, *guest.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, guestos.ScriptLimit)
+func (m *Manager) withCopy(ctx context.Context, r *state.Record, work func(context.Context, *guestos.Guest) error) error {
+	ctx, cancel := context.WithTimeout(ctx, guestos.DefaultLimit)
 	defer cancel()
-	client, err := m.Enter(ctx, r.Name)
+	g, err := m.Enter(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	return work(ctx, client)
+	defer g.Close()
+	return work(ctx, g)
 }

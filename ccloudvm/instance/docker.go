@@ -14,7 +14,7 @@ import (
 
 // DockerHost returns the value of DOCKER_HOST for an instance, once its engine answers there.
 func (m *Manager) DockerHost(ctx context.Context, name string) (string, error) {
-	client, err := m.Enter(ctx, name)
+	client, err := m.EnterSSH(ctx, name)
 	if err != nil {
 		return "", err
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/disks"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -45,7 +45,7 @@ func (m *Manager) Reserve(ctx context.Context, r *state.Record) (*Draft, error) 
 
 func (m *Manager) reserve(ctx context.Context, r *state.Record, namesake, verb string) (*Draft, error) {
 	if err := m.Layout.Prepare(); err != nil {
-		return nil, ccloudvm.HostError("cannot create the state directory", err)
+		return nil, err
 	}
 	d := &Draft{Record: r, m: m}
 	r.UUID, r.Created = uuid.NewString(), time.Now()
@@ -202,17 +202,17 @@ func (d *Draft) Respecify(ctx context.Context, spec ccloudvm.Spec) error {
 	})
 }
 
-// Access returns what SSH needs to reach the guest.
-func (d *Draft) Access() (guest.Access, error) { return d.m.access(d.Record) }
+// Guest returns the guest without connecting to it. Each connection waits for up to limit.
+func (d *Draft) Guest(limit time.Duration) *guestos.Guest { return d.m.guestOf(d.Record, limit, nil) }
 
 // Dial logs in to the guest, retrying for up to limit.
-func (d *Draft) Dial(ctx context.Context, limit time.Duration) (*guest.Client, error) {
-	return d.m.dial(ctx, d.Record, limit)
+func (d *Draft) Dial(ctx context.Context, limit time.Duration) (*guestos.Guest, error) {
+	return d.m.dial(ctx, d.Record, limit, nil)
 }
 
 // Share mounts the instance's shares in the guest, or copies them into it.
-func (d *Draft) Share(ctx context.Context, client *guest.Client, report Report) error {
-	return d.m.share(ctx, client, d.Record, report)
+func (d *Draft) Share(ctx context.Context, g *guestos.Guest, report Report) error {
+	return d.m.share(ctx, g, d.Record, report)
 }
 
 // PerInstance sends the copy of a checkout, if any, and runs the workload's per_instance and

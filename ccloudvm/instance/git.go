@@ -6,10 +6,6 @@ import (
 	"os/exec"
 	"strings"
 	"time"
-
-	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 )
 
 // gitIdentity is the author of a user's commits.
@@ -35,8 +31,11 @@ func (c Caller) gitIdentity(ctx context.Context) (identity gitIdentity) {
 	return identity
 }
 
-// config returns the identity in the syntax of git-config(1).
+// config returns the identity in the syntax of git-config(1), or "" if it is empty.
 func (g gitIdentity) config() string {
+	if g == (gitIdentity{}) {
+		return ""
+	}
 	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 	text := "# ccloudvm rewrites this file at each start. Override it with `git config --global`.\n"
 	// The guest does not see the host's other worktrees, and git gc would forget them.
@@ -47,15 +46,4 @@ func (g gitIdentity) config() string {
 		}
 	}
 	return text
-}
-
-// apply makes the identity the guest's default. An empty one changes nothing.
-func (g gitIdentity) apply(ctx context.Context, client *guest.Client, limit time.Duration) error {
-	if g == (gitIdentity{}) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("timed out after %v", limit))
-	defer cancel()
-	_, err := guestos.AsRoot(ctx, client, "git.sh", strings.NewReader(g.config()))
-	return err
 }

@@ -49,11 +49,11 @@ func (m *Manager) grow(ctx context.Context, r *state.Record, monitor *qemu.Monit
 func (m *Manager) growFileSystem(ctx context.Context, r *state.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, growLimit)
 	defer cancel()
-	client, err := m.Enter(ctx, r.Name)
+	g, err := m.Enter(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer g.Close()
 	run, _ := m.Layout.Run(r.Name)
-	return guestos.GrowRoot(ctx, client, checkSpace(ctx, client, r, run) != nil)
+	return guestos.GrowRoot(ctx, g, checkSpace(ctx, g, r, run) != nil)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -51,7 +52,7 @@ func (d *Draft) Identify(ws workload.Workspace, original []byte) (guest.Key, err
 	if ws.PublicKey, err = d.m.PublicKey(); err != nil {
 		return host, err
 	}
-	script, err := templates.Read("ccloudvm/identity.sh")
+	script, err := guestos.IdentityScript()
 	if err != nil {
 		return host, err
 	}

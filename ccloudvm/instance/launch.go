@@ -70,7 +70,7 @@ func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan err
 	within = Limit(ctx, within)
 	limit := time.NewTimer(within)
 	defer limit.Stop()
-	tick := time.NewTicker(state.PollEvery / 5)
+	tick := time.NewTicker(briefly)
 	defer tick.Stop()
 	for {
 		run, err := m.Layout.Run(name)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
@@ -99,27 +98,27 @@ func (m *Manager) FinishStart(ctx context.Context, name string, report Report) e
 
 // afterLaunch waits for a login, and gives the guest its networks, settings and mounts.
 func (m *Manager) afterLaunch(ctx context.Context, r *state.Record, run state.Run, suspended bool, report Report) error {
-	client, err := m.dialReporting(ctx, r, Limit(ctx, run.LoginLimit()), report)
+	g, err := m.dial(ctx, r, Limit(ctx, run.LoginLimit()), report)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer g.Close()
 	if suspended {
-		if err := guestos.SetClock(ctx, client); err != nil {
+		if err := g.SetClock(ctx); err != nil {
 			report.say(Message, "warning: the guest's clock may be wrong: %v", err)
 		}
 	} else {
-		checkRoot(ctx, client, r, run.Stretch(state.SSHLimit), report)
+		checkRoot(ctx, g, r, run.Stretch(state.SSHLimit), report)
 	}
-	if err := m.ensureSpace(ctx, client, r, run); err != nil {
+	if err := m.ensureSpace(ctx, g, r, run); err != nil {
 		report.say(Message, "warning: %v", err)
 	}
-	repairLink(ctx, client, r, run, report)
-	if err := m.join(ctx, client, r); err != nil {
+	repairLink(ctx, g, r, run, report)
+	if err := m.join(ctx, g, r); err != nil {
 		return err
 	}
-	m.followHost(ctx, client, r, suspended, report)
-	return m.share(ctx, client, r, report)
+	m.followHost(ctx, g, r, suspended, report)
+	return m.share(ctx, g, r, report)
 }
 
 // clearAway ends a QEMU whose guest shut down or crashed without a supervisor. It returns whether
@@ -164,6 +163,17 @@ func (m *Manager) resume(ctx context.Context, r *state.Record) (ccloudvm.Instanc
 	return m.Get(ctx, r.Name)
 }
 
+// replaceSupervisor gives a running instance a supervisor if it has lost its own, and the caller
+// has its secrets. Commands work without one, so a failure is only a warning.
+func (m *Manager) replaceSupervisor(ctx context.Context, r *state.Record) {
+	if !r.Complete || state.Held(m.Layout.File(r.Name, state.SupervisorLockFile)) || m.checkValues(r) != nil {
+		return
+	}
+	if err := m.adopt(ctx, r.Name); err != nil && !state.Held(m.Layout.File(r.Name, state.SupervisorLockFile)) {
+		m.Waiting.say(Message, "warning: %v", err)
+	}
+}
+
 // adopt starts a supervisor for a QEMU that lost its own.
 func (m *Manager) adopt(ctx context.Context, name string) error {
 	gone, err := m.supervise(ctx, name, "")
@@ -178,7 +188,7 @@ func (m *Manager) adopt(ctx context.Context, name string) error {
 			return ccloudvm.HostError("the supervisor of "+name+" exited immediately (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
 		default:
 		}
-		if wait.Sleep(limit, state.PollEvery/5) != nil {
+		if wait.Sleep(limit, briefly) != nil {
 			return ccloudvm.TimeoutError("no supervisor took over %s within %v", name, supervisor.LaunchLimit)
 		}
 	}
@@ -338,7 +348,7 @@ func (m *Manager) halt(ctx context.Context, name string, limits qemu.Limits) (qe
 	// The supervisor ends with QEMU. Bound the wait, because it may be stopped or stuck.
 	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), state.QuitLimit)
 	defer cancel()
-	for state.Held(m.Layout.File(name, state.SupervisorLockFile)) && wait.Sleep(limit, state.PollEvery/5) == nil {
+	for state.Held(m.Layout.File(name, state.SupervisorLockFile)) && wait.Sleep(limit, briefly) == nil {
 	}
 	return how, nil
 }

@@ -64,6 +64,7 @@ const (
 	TaskSucceeded
 	TaskFailed
 	Message // a line for the user
+	Remark  // a Message that matters only to somebody who is watching the progress
 	LogTail // the last lines of the log that says why something failed
 )
 

@@ -8,7 +8,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -74,7 +73,7 @@ func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *state.Reco
 
 // share mounts the shares that the guest lacks: those added after its set-up, and all of them if
 // its workload mounts none.
-func (m *Manager) share(ctx context.Context, client *guest.Client, r *state.Record, report Report) error {
+func (m *Manager) share(ctx context.Context, g *guestos.Guest, r *state.Record, report Report) error {
 	if err := r.CheckProjectPaths(); err != nil {
 		return err
 	}
@@ -90,43 +89,42 @@ func (m *Manager) share(ctx context.Context, client *guest.Client, r *state.Reco
 		}
 	}
 	chosen := r.Shares
-	err := mount(ctx, client, r, shares, report)
+	err := mount(ctx, g, r, shares, report)
 	if !slices.Equal(chosen, r.Shares) {
 		err = errors.Join(err, m.Layout.Save(r))
 	}
 	if err != nil || !r.Complete || !r.HasBinds() {
 		return err
 	}
-	return guestos.SetBinds(ctx, client, r.User, r.Project.Binds)
+	return g.SetBinds(ctx, r.User, r.Project.Binds)
 }
 
 // mount mounts shares in the guest, or copies them into it. New 9p shares become copies if the
 // guest's kernel has no 9p; the caller must then save the record.
-func mount(ctx context.Context, client *guest.Client, r *state.Record, shares []ccloudvm.Share, report Report) error {
+func mount(ctx context.Context, g *guestos.Guest, r *state.Record, shares []ccloudvm.Share, report Report) error {
 	mounted, _ := templateMounts(shares)
-	var words []string
-	for _, s := range mounted {
-		words = append(words, s.Tag, s.InGuest(), guestos.InFstab(s.InGuest()), s.Options)
+	tags, err := g.Mount(ctx, mounted)
+	if errors.Is(err, guestos.ErrNoPython) && r.Complete {
+		report.say(Message, "warning: %s has only the mounts in its /etc/fstab: %v", r.Name, err)
+	} else if err != nil {
+		return ccloudvm.GuestError(err, "cannot mount a host directory in the guest: %v", err)
 	}
-	if len(words) > 0 {
-		unsupported, err := guestos.AsRoot(ctx, client, "mount.sh", nil, words...)
-		if err != nil {
-			return ccloudvm.GuestError(err, "cannot mount a host directory in the guest: %v", err)
-		}
-		tags := strings.Fields(unsupported)
-		if copies := withCopies(shares, tags); !slices.Equal(copies, shares) {
-			report.say(Message, "warning: the guest's kernel has no 9p, so directories are copied into it at each start, and its changes do not reach the host")
-			shares, r.Shares = copies, withCopies(r.Shares, tags)
-		}
+	if copies := withCopies(shares, tags); !slices.Equal(copies, shares) {
+		report.say(Message, "warning: the guest's kernel has no 9p, so directories are copied into it at each start, and its changes do not reach the host")
+		shares, r.Shares = copies, withCopies(r.Shares, tags)
 	}
 	_, synced := templateMounts(shares)
 	for _, s := range synced {
 		report.say(PhaseNote, "copying %s into the guest", s.Path)
 		prepare := guest.Command{Argv: []string{"sh", "-c", `mkdir -p "$1" 2>/dev/null || sudo mkdir -p "$1" && sudo chown "$2" "$1"`, "sh", s.InGuest(), r.User}}
-		if err := client.Run(ctx, prepare); err != nil {
+		if err := g.Run(ctx, prepare); err != nil {
 			return ccloudvm.GuestError(err, "cannot create %s in the guest: %v", s.InGuest(), err)
 		}
 		whole := guest.CopyOptions{Recursive: true, KeepNewer: true, Name: path.Base(s.InGuest())}
+		client, err := g.SSH(ctx)
+		if err != nil {
+			return err
+		}
 		if err := client.Upload(ctx, s.Path, path.Dir(s.InGuest()), whole); err != nil {
 			return ccloudvm.GuestError(err, "cannot copy %s into the guest: %v", s.Path, err)
 		}
@@ -141,12 +139,12 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *state.R
 		return true, nil
 	}
 	run, _ := m.Layout.Run(r.Name) // without run.json, the time limit for KVM applies
-	client, err := m.dial(ctx, r, max(state.DestroyLimit, run.Stretch(state.SSHLimit)))
+	g, err := m.reach(ctx, r, max(state.DestroyLimit, run.Stretch(state.SSHLimit)), nil)
 	if err != nil {
 		return false, err
 	}
-	defer client.Close()
-	if err := guestos.Unmount(ctx, client, except(had, r.Shares)); err != nil {
+	defer g.Close()
+	if err := g.Unmount(ctx, mountPoints(except(had, r.Shares)), true); err != nil {
 		return false, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf("%s cannot unmount the directory; stop the programs that use it: %v", r.Name, err)}
 	}
 	shares, err := m.plug(ctx, monitor, r)
@@ -155,35 +153,40 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *state.R
 	}
 	// An existing copy may hold the guest's changes, so it is not overwritten.
 	due := slices.DeleteFunc(slices.Clone(shares), func(s ccloudvm.Share) bool { return s.Backend == ccloudvm.BackendSync && slices.Contains(had, s) })
-	return len(shares) == len(r.Shares), mount(ctx, client, r, due, m.Waiting)
+	return len(shares) == len(r.Shares), mount(ctx, g, r, due, m.Waiting)
 }
 
 // unshare unmounts all shares in the guest until the next start: QEMU cannot save the RAM of a
 // guest that has one mounted.
 func (m *Manager) unshare(ctx context.Context, r *state.Record) error {
-	mounted, _ := templateMounts(r.Shares)
-	var paths []string
-	for _, s := range mounted {
-		paths = append(paths, s.InGuest())
-	}
+	paths := mountPoints(r.Shares)
 	if len(paths) == 0 {
 		return nil
 	}
 	run, _ := m.Layout.Run(r.Name) // without run.json, the time limit for KVM applies
-	client, err := m.dial(ctx, r, max(state.DestroyLimit, run.Stretch(state.SSHLimit)))
+	g, err := m.reach(ctx, r, max(state.DestroyLimit, run.Stretch(state.SSHLimit)), nil)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer g.Close()
 	if r.Complete && r.HasBinds() {
-		err = guestos.SetBinds(ctx, client, r.User, nil)
+		err = g.SetBinds(ctx, r.User, nil)
 	}
 	if err == nil {
-		_, err = guestos.AsRoot(ctx, client, "unshare.sh", nil, paths...)
+		err = g.Unmount(ctx, paths, false)
 	}
 	if err != nil {
 		return errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf(
-			"%s cannot be suspended while a program in it uses a mounted directory: %v", r.Name, err)}, m.share(ctx, client, r, nil))
+			"%s cannot be suspended while a program in it uses a mounted directory: %v", r.Name, err)}, m.share(ctx, g, r, nil))
 	}
 	return nil
+}
+
+// mountPoints returns the guest's paths of the shares that it mounts.
+func mountPoints(shares []ccloudvm.Share) (paths []string) {
+	mounted, _ := templateMounts(shares)
+	for _, s := range mounted {
+		paths = append(paths, s.InGuest())
+	}
+	return paths
 }

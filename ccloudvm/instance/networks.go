@@ -11,7 +11,6 @@ import (
 	"strconv"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -194,11 +193,11 @@ func (m *Manager) forgetNetwork(ctx context.Context, network string, names []str
 
 // repairLink makes systemd-networkd manage the first device again, in a guest whose MAC address an
 // earlier release changed while it ran.
-func repairLink(ctx context.Context, client *guest.Client, r *state.Record, run state.Run, report Report) {
+func repairLink(ctx context.Context, g *guestos.Guest, r *state.Record, run state.Run, report Report) {
 	if !run.Woken || r.MAC == "" {
 		return
 	}
-	if _, err := guestos.AsRoot(ctx, client, "relink.sh", nil, r.MAC); err != nil {
+	if _, err := guestos.AsRoot(ctx, g, "relink.sh", nil, r.MAC); err != nil {
 		report.say(Message, "warning: the guest may not renew its DHCP lease until `ccloudvm restart %s`: %v", r.Name, err)
 	}
 }
@@ -233,7 +232,7 @@ func networkConfig(r *state.Record) ([]byte, error) {
 
 // join lets a guest that runs have its networks. One that joined them later does not know from its
 // seed, which counts at a first boot.
-func (m *Manager) join(ctx context.Context, client *guest.Client, r *state.Record) error {
+func (m *Manager) join(ctx context.Context, g *guestos.Guest, r *state.Record) error {
 	links := links(r)
 	if len(links) == 0 {
 		return nil
@@ -242,7 +241,7 @@ func (m *Manager) join(ctx context.Context, client *guest.Client, r *state.Recor
 	for _, l := range links {
 		args = append(args, l.MAC, l.Address.String()+"/24", l.IPv6.String()+"/64", l.Server.String(), l.Domain)
 	}
-	if _, err := guestos.AsRoot(ctx, client, "network.sh", nil, args...); err != nil {
+	if _, err := guestos.AsRoot(ctx, g, "network.sh", nil, args...); err != nil {
 		return ccloudvm.GuestError(err, "%s cannot join its networks: %v", r.Name, err)
 	}
 	return nil

@@ -34,7 +34,7 @@ func (m *Manager) checkHost(vm ccloudvm.VM) error {
 			"the machine needs %d MiB of memory and this host has %d MiB free (of %d): use a smaller --mem or vm.mem_mib, or stop other instances", vm.MemMiB, available, total)}
 	}
 	if err := m.Layout.Prepare(); err != nil {
-		return ccloudvm.HostError("cannot create the state directory", err)
+		return err
 	}
 	for _, dir := range []string{m.Layout.State} {
 		if free, err := state.FreeMiB(dir); err == nil && free < state.MinFreeMiB {

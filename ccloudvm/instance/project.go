@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // Record returns the stored configuration of an instance.
@@ -64,39 +65,35 @@ func (m *Manager) Reshape(ctx context.Context, name string, diskGiB int, change 
 // unmount would also detect them, but would briefly take the guest_only directories away from a
 // server.
 func (m *Manager) checkProjectIdle(ctx context.Context, r *state.Record) error {
-	mounted, _ := templateMounts(r.Shares)
-	if r.Project == nil || len(mounted) == 0 {
+	paths := mountPoints(r.Shares)
+	if r.Project == nil || len(paths) == 0 {
 		return nil
 	}
-	var paths []string
-	for _, s := range mounted {
-		paths = append(paths, s.InGuest())
-	}
-	client, err := m.Enter(ctx, r.Name)
+	g, err := m.Enter(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	out, err := guestos.AsRoot(ctx, client, "busy.sh", nil, paths...)
+	defer g.Close()
+	programs, err := g.Busy(ctx, paths)
 	if err != nil {
 		return ccloudvm.GuestError(err, "cannot list the programs in %s: %v", r.Name, err)
 	}
-	if out == "" {
+	if len(programs) == 0 {
 		return nil
 	}
 	return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(
 		"%s cannot be suspended while a mounted directory is in use by %.200s: end these programs, which may be the project's servers, or shut the VM down with `ccloudvm stop %[1]s`",
-		r.Name, strings.ReplaceAll(strings.TrimSpace(out), "\n", ", "))}
+		r.Name, terminal.Printable(strings.Join(programs, ", ")))}
 }
 
 // ShareAndBind is [Draft.Share] for a guest that will not become a layer. It also sets the
-// project's bind mounts, which saves a login later.
-func (d *Draft) ShareAndBind(ctx context.Context, client *guest.Client, report Report) error {
-	if err := d.Share(ctx, client, report); err != nil || !d.Record.HasBinds() {
+// project's bind mounts, which saves a connection later.
+func (d *Draft) ShareAndBind(ctx context.Context, g *guestos.Guest, report Report) error {
+	if err := d.Share(ctx, g, report); err != nil || !d.Record.HasBinds() {
 		return err
 	}
 	// A failure is not the layer's fault, so bind repeats and reports it.
-	d.bound = guestos.SetBinds(ctx, client, d.Record.User, d.Record.Project.Binds) == nil
+	d.bound = g.SetBinds(ctx, d.Record.User, d.Record.Project.Binds) == nil
 	return nil
 }
 
@@ -106,10 +103,10 @@ func (d *Draft) bind(ctx context.Context) error {
 	if d.bound || !d.Record.HasBinds() {
 		return nil
 	}
-	client, err := d.m.Enter(ctx, d.Record.Name)
+	g, err := d.m.Enter(ctx, d.Record.Name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	return guestos.SetBinds(ctx, client, d.Record.User, d.Record.Project.Binds)
+	defer g.Close()
+	return g.SetBinds(ctx, d.Record.User, d.Record.Project.Binds)
 }

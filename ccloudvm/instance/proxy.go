@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,10 +16,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // A guest has the proxy and the added certificate authorities of whoever created, started or
@@ -87,25 +85,10 @@ func (n proxyNote) empty() bool {
 	return n.Proxy == (workload.Proxy{}) && len(n.Authorities)+len(n.Mirrors) == 0
 }
 
-// proxySettings is the input of proxy.py.
-type proxySettings struct {
-	HTTP    string            `json:"http"`
-	HTTPS   string            `json:"https"`
-	No      string            `json:"no"`    // exceptions, including the domains and subnets of its networks
-	Names   string            `json:"names"` // more exceptions: the machine itself and its peers
-	User    string            `json:"user"`
-	Anchors map[string]string `json:"anchors,omitempty"` // the authorities, by file name
-	Mirrors map[string]string `json:"mirrors,omitempty"`
-	Stamp   string            `json:"stamp"` // digest of the fields above
-
-	Setup   bool `json:"setup"`   // cloud-init has yet to write the workload's files
-	Resumed bool `json:"resumed"` // running containers must not be restarted
-}
-
 // proxySettings adds the exceptions for an instance and its networks to a proxy.
-func (m *Manager) proxySettings(r *state.Record, note proxyNote) proxySettings {
+func (m *Manager) proxySettings(r *state.Record, note proxyNote) guestos.Proxy {
 	p := note.Proxy
-	s := proxySettings{HTTP: p.HTTP, HTTPS: p.HTTPS, No: p.No, User: r.User, Anchors: map[string]string{}, Mirrors: note.Mirrors, Stamp: noProxyStamp}
+	s := guestos.Proxy{HTTP: p.HTTP, HTTPS: p.HTTPS, No: p.No, User: r.User, Anchors: map[string]string{}, Mirrors: note.Mirrors, Stamp: noProxyStamp}
 	for _, text := range note.Authorities {
 		s.Anchors[fmt.Sprintf("ccloudvm-%.8x.crt", sha256.Sum256([]byte(text)))] = text
 	}
@@ -118,7 +101,7 @@ func (m *Manager) proxySettings(r *state.Record, note proxyNote) proxySettings {
 	return s
 }
 
-func (m *Manager) addExceptions(s *proxySettings, r *state.Record) {
+func (m *Manager) addExceptions(s *guestos.Proxy, r *state.Record) {
 	for _, port := range r.Spec.VM.Ports {
 		if port.Guest == clusterPort {
 			s.No += "," + clusterExceptions
@@ -169,16 +152,6 @@ func (m *Manager) peers(r *state.Record) (peers []*state.Record) {
 	return peers
 }
 
-// script returns the Python program that applies the settings.
-func (s proxySettings) script() (string, error) {
-	script, err := templates.Read("ccloudvm/proxy.py")
-	if err != nil {
-		return "", err
-	}
-	text, err := json.Marshal(s)
-	return fmt.Sprintf("#!/usr/bin/python3 -IS\n%s\n\napply(%q)\n", script, text), err
-}
-
 // SetUpProxy returns the caller's proxy with this instance's exceptions, and the program that
 // applies it and the caller's authorities at the first boot. The program is empty if there is no
 // proxy and no added authority.
@@ -192,30 +165,14 @@ func (d *Draft) SetUpProxy() (p workload.Proxy, script string, err error) {
 	}
 	s := d.m.proxySettings(d.Record, note)
 	s.Setup, p.No = true, strings.Trim(s.No+","+s.Names, ",")
-	script, err = s.script()
+	script, err = s.Script()
 	return p, script, err
 }
 
 // FollowHost copies the caller's proxy, authorities and git identity to the guest, and adds the
-// guest to its peers' proxy exceptions. Without a client, it connects if there is something to set
-// or remove.
-func (d *Draft) FollowHost(ctx context.Context, client *guest.Client, report Report) (err error) {
-	added := d.m.Caller.Authorities()
-	note, _ := d.m.setUpNote(d.Record, added)
-	nothing := note.empty() && added.Problem == nil
-	if _, err := os.Stat(d.file(proxyFile)); err != nil && nothing && d.m.Caller.gitIdentity(ctx) == (gitIdentity{}) {
-		d.m.updatePeers(ctx, d.Record, report)
-		return nil
-	}
-	if client == nil {
-		run, _ := d.Run()
-		if client, err = d.Dial(ctx, run.LoginLimit()); err != nil {
-			return err
-		}
-		defer client.Close()
-	}
-	d.m.followHost(ctx, client, d.Record, false, report)
-	return nil
+// guest to its peers' proxy exceptions.
+func (d *Draft) FollowHost(ctx context.Context, g *guestos.Guest, report Report) {
+	d.m.followHost(ctx, g, d.Record, false, report)
 }
 
 // FollowChanges gives a running guest the caller's proxy and mirrors, if they have changed.
@@ -226,40 +183,39 @@ func (m *Manager) FollowChanges(ctx context.Context, r *state.Record, report Rep
 	if err != nil || had.Proxy == note.Proxy && maps.Equal(had.Mirrors, note.Mirrors) {
 		return err
 	}
-	client, err := m.Enter(ctx, r.Name)
+	g, err := m.Enter(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	m.followHost(ctx, client, r, true, report)
+	defer g.Close()
+	m.followHost(ctx, g, r, true, report)
 	return nil
 }
 
 // followHost updates a guest's name in /etc/hosts, its proxy, authorities and git identity, and its
 // peers' proxy exceptions. Failures are only warnings, because the instance is still usable.
-func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *state.Record, resumed bool, report Report) {
+func (m *Manager) followHost(ctx context.Context, g *guestos.Guest, r *state.Record, resumed bool, report Report) {
 	run, _ := m.Layout.Run(r.Name)
 	added := m.Caller.Authorities()
 	if added.Problem != nil {
 		report.say(Message, "warning: %s may not trust all of this host's certificate authorities: %v", r.Name, added.Problem)
 	}
-	var said string
+	var applied guestos.Applied
 	note, err := m.note(r, added)
 	if err == nil {
 		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit)+state.UnitTimer, func(ctx context.Context) (err error) {
-			said, err = m.applyProxy(ctx, client, r, note, resumed)
+			applied, err = m.applySettings(ctx, g, r, note, m.Caller.gitIdentity(ctx).config(), resumed)
 			return err
 		})
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, guestos.ErrNoPython) {
 		report.say(Message, "warning: the proxy settings, certificate authorities and /etc/hosts of %s may be out of date: %v", r.Name, err)
 	}
-	if said != "" {
-		report.say(Message, "warning: %s", said)
+	if applied.Advice != "" {
+		report.say(Message, "warning: %s", applied.Advice)
 	}
-	err = m.Caller.gitIdentity(ctx).apply(ctx, client, run.Stretch(settingsLimit))
-	if err != nil && ctx.Err() == nil {
-		report.say(Message, "warning: git in %s may lack your name and e-mail address: %v", r.Name, err)
+	if applied.Git != "" {
+		report.say(Message, "warning: git in %s may lack your name and e-mail address: %s", r.Name, applied.Git)
 	}
 	m.updatePeers(ctx, r, report)
 }
@@ -293,12 +249,12 @@ func (m *Manager) updatePeer(ctx context.Context, r *state.Record) error {
 		if state.ReadJSON(path, &note) != nil || note.Stamp == "" || note.Stamp == m.proxySettings(r, note).Stamp {
 			return nil
 		}
-		client, err := m.dial(ctx, r, run.Stretch(peerLimit))
+		g, err := m.reach(ctx, r, run.Stretch(peerLimit), nil)
 		if err != nil {
 			return err
 		}
-		defer client.Close()
-		_, err = m.applyProxy(ctx, client, r, note, true)
+		defer g.Close()
+		_, err = m.applySettings(ctx, g, r, note, "", true)
 		return err
 	})
 }
@@ -315,26 +271,16 @@ func (m *Manager) withProxyLock(ctx context.Context, name string, limit time.Dur
 	return work(ctx)
 }
 
-// applyProxy runs settings.sh in the guest and returns its advice for the user, if any.
-func (m *Manager) applyProxy(ctx context.Context, client *guest.Client, r *state.Record, note proxyNote, resumed bool) (string, error) {
+// applySettings gives a guest its settings, and records the proxy that it has.
+func (m *Manager) applySettings(ctx context.Context, g *guestos.Guest, r *state.Record, note proxyNote, git string, resumed bool) (guestos.Applied, error) {
 	s := m.proxySettings(r, note)
 	s.Resumed = resumed
-	proxy, err1 := s.script()
-	settings, err2 := templates.Read("ccloudvm/settings.sh")
-	hosts, err3 := templates.Read("ccloudvm/hosts.sh")
-	if err := cmp.Or(err1, err2, err3); err != nil {
-		return "", err
+	applied, err := g.ApplySettings(ctx, s, git)
+	if failure := cmp.Or(applied.Proxy, applied.Hosts); err == nil && failure != "" {
+		err = errors.New(failure)
 	}
-	var out, complaint guest.Tail
-	// The settings go to standard input, because sudo logs its arguments.
-	err := client.Run(ctx, guest.Command{
-		Argv:   []string{"sh", "-c", settings, "settings.sh", s.Stamp, hosts},
-		Stdin:  strings.NewReader(proxy),
-		Stdout: &out,
-		Stderr: &complaint,
-	})
 	if err != nil {
-		return "", ccloudvm.GuestError(err, "%s", cmp.Or(complaint.LastLine(), err.Error()))
+		return applied, err
 	}
 	path := m.Layout.File(r.Name, proxyFile)
 	if note.Stamp = s.Stamp; !note.empty() {
@@ -342,5 +288,5 @@ func (m *Manager) applyProxy(ctx context.Context, client *guest.Client, r *state
 	} else if err = os.Remove(path); errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	return out.LastLine(), err
+	return applied, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -61,11 +62,11 @@ func (g guestFiles) configuration() map[string]string {
 }
 
 // proxy runs proxy.py, and returns what it prints and what it asks of systemd.
-func (g guestFiles) proxy(s proxySettings) (said, calls string) {
+func (g guestFiles) proxy(s guestos.Proxy) (said, calls string) {
 	g.t.Helper()
 	require.Command(g.t, "python3")
 	s.User = "me"
-	script, err := s.script()
+	script, err := s.Script()
 	require.NoError(g.t, err)
 	if !strings.Contains(script, `ROOT = ""`) {
 		g.t.Fatal("the script would change this machine")
@@ -100,8 +101,8 @@ func (g guestFiles) forgot(word string) {
 }
 
 var (
-	office = proxySettings{HTTP: "http://me:p%40ss@office:1", HTTPS: "http://office:2", No: "mirror.corp,.lab.internal", Names: "vm"}
-	hotel  = proxySettings{HTTP: "http://hotel:1", No: "localhost"}
+	office = guestos.Proxy{HTTP: "http://me:p%40ss@office:1", HTTPS: "http://office:2", No: "mirror.corp,.lab.internal", Names: "vm"}
+	hotel  = guestos.Proxy{HTTP: "http://hotel:1", No: "localhost"}
 )
 
 const passwd = "root:x:0:0::/root:/bin/sh\nme:x:1000:1000::/home/me:/bin/sh\n"
@@ -127,7 +128,7 @@ func TestProxyOfPackageManagers(t *testing.T) {
 			g.proxy(hotel)
 			g.has(test.file, "http://hotel:1")
 			g.forgot("office")
-			g.proxy(proxySettings{})
+			g.proxy(guestos.Proxy{})
 			if diff := cmp.Diff(before, g.configuration()); diff != "" {
 				t.Errorf("without a proxy (-before +after):\n%s", diff)
 			}
@@ -139,7 +140,7 @@ func TestProxyOfTheGuestsCluster(t *testing.T) {
 	g := newGuestFiles(t, map[string]string{"usr/local/lib/ciao/controller": "api:8889"})
 	g.proxy(hotel)
 	g.has("etc/environment", `CIAO_COMPOSE_PROXY="api:8889 http=http://hotel:1 https= no=localhost"`)
-	g.proxy(proxySettings{})
+	g.proxy(guestos.Proxy{})
 	g.forgot("CIAO_COMPOSE_PROXY")
 }
 
@@ -160,7 +161,7 @@ func TestProxyKeepsTheUsersSettings(t *testing.T) {
 	g.proxy(office)
 	const mine = "# caf\xe9\nEDITOR=vi\nhttps_proxy=http://mine"
 	g.write("etc/environment", g.read("etc/environment")+mine)
-	g.proxy(proxySettings{HTTP: "http://hotel:1", HTTPS: "http://hotel:2"})
+	g.proxy(guestos.Proxy{HTTP: "http://hotel:1", HTTPS: "http://hotel:2"})
 	if got, want := g.read("etc/environment"), mine+"\nhttp_proxy=\"http://hotel:1\"\nHTTP_PROXY=\"http://hotel:1\"\n"; got != want {
 		t.Errorf("/etc/environment is %q, want %q", got, want)
 	}
@@ -198,7 +199,7 @@ func proxyOfEarlierRelease(t *testing.T, userData bool) {
 	} else {
 		g.write("var/lib/cloud/instances/1/user-data.txt", "hostname: vm\n")
 	}
-	g.proxy(proxySettings{})
+	g.proxy(guestos.Proxy{})
 	g.forgot("office")
 	g.forgot("10.0.2.15")
 	g.has("etc/environment", "PATH=/mine\n")
@@ -224,7 +225,7 @@ func TestProxyRestartsDocker(t *testing.T) {
 		t.Errorf("with a new peer: %q", calls)
 	}
 	g.has("home/me/.docker/config.json", `"noProxy": "mirror.corp,.lab.internal,vm,peer"`)
-	if said, calls := g.proxy(proxySettings{Resumed: true}); strings.Contains(calls, "restart") || !strings.Contains(said, "sudo systemctl restart docker") {
+	if said, calls := g.proxy(guestos.Proxy{Resumed: true}); strings.Contains(calls, "restart") || !strings.Contains(said, "sudo systemctl restart docker") {
 		t.Errorf("with running containers: %q, %q", said, calls)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/disks"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -30,10 +31,10 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 		return nil, err
 	}
 	defer monitor.Close()
-	if l.Memory != nil && (d.m.unshare(ctx, r) != nil || unplug(ctx, monitor) != nil) {
-		l.Memory = nil // a device is busy
-	}
 	err = errors.Join(os.Link(own, kept), disks.Overlay(ctx, kept, next, r.Spec.VM.DiskGiB))
+	if err == nil && l.Memory != nil && (d.m.unshare(ctx, r) != nil || unplug(ctx, monitor) != nil || d.prepareSnapshot(ctx) != nil) {
+		l.Memory = nil // a device is busy, or the guest could not be woken
+	}
 	if err == nil {
 		err = monitor.Pause(ctx)
 	}
@@ -61,6 +62,17 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 	return d.afterSeal(ctx, monitor), err
 }
 
+// prepareSnapshot leaves the guest idle, with a guestd that can run commands without a login.
+func (d *Draft) prepareSnapshot(ctx context.Context) error {
+	run, _ := d.Run()
+	g := d.Guest(run.LoginLimit())
+	defer g.Close()
+	if err := g.LearnLogin(ctx); err != nil {
+		return err
+	}
+	return g.Settle(ctx, run.Stretch(500*time.Millisecond))
+}
+
 // afterSeal continues the guest and mounts its shares again, whether or not there is a layer.
 func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	r := d.Record
@@ -71,16 +83,16 @@ func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	if err := monitor.Continue(ctx); err != nil {
 		return err
 	}
-	monitor.Close() // QEMU serves one client on a socket, and share needs it
-	if mounted, _ := templateMounts(r.Shares); len(mounted) == 0 {
+	monitor.Close() // QEMU serves one g on a socket, and share needs it
+	if len(mountPoints(r.Shares)) == 0 {
 		return nil
 	}
-	client, err := d.m.dial(ctx, r, limit)
+	g, err := d.m.reach(ctx, r, limit, nil)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	return d.m.share(ctx, client, r, nil)
+	defer g.Close()
+	return d.m.share(ctx, g, r, nil)
 }
 
 // keepMemory saves the paused guest's RAM in the layer.
@@ -100,7 +112,12 @@ func (d *Draft) keepMemory(ctx context.Context, l *layer.Layer, monitor *qemu.Mo
 	if err := errors.Join(supervisor.SaveState(ctx, d.m.Layout, monitor, d.Record, file), file.Close()); err != nil {
 		return err
 	}
-	now, err := layer.StateOf(file.Name())
+	if !d.Record.UsesVirtiofs() { // its RAM is shared with virtiofsd
+		if err := d.m.Disks().SplitMemory(ctx, l); err != nil {
+			d.m.Log.Debug("VMs will copy the RAM snapshot instead of mapping it", "err", err)
+		}
+	}
+	now, err := layer.StateOf(d.m.Layout.Layers().Path(l.Name, l.Memory.File()))
 	l.Memory.Bytes = now.Bytes
 	return err
 }
@@ -120,11 +137,15 @@ func (d *Draft) RoomForMemory() bool {
 // LoadMemory makes the next launch resume from a layer's RAM snapshot.
 func (d *Draft) LoadMemory(from *layer.Layer) error {
 	r, memory := d.Record, from.Memory
-	if err := os.Link(d.m.Layout.Layers().Path(from.Name, layer.MemoryFile), d.file(state.MemoryFile)); err != nil {
+	err := os.Link(d.m.Layout.Layers().Path(from.Name, memory.File()), d.file(state.MemoryFile))
+	if err == nil && memory.RAMBytes != 0 {
+		err = os.Link(d.m.Layout.Layers().Path(from.Name, layer.RAMFile), d.file(state.RAMFile))
+	}
+	if err != nil {
 		return ccloudvm.HostError("cannot use the RAM snapshot", err)
 	}
 	s := state.Suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, Features: memory.Features,
-		VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true}
+		VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true, Guestd: true, Split: memory.RAMBytes != 0}
 	if err := state.WriteJSON(d.file(state.SuspendedFile), s); err != nil {
 		return ccloudvm.HostError("cannot use the RAM snapshot", err)
 	}
@@ -162,7 +183,9 @@ func (d *Draft) Shape(accelerator qemu.Accelerator) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// The nil keeps the shapes of earlier releases, which had the host's processor here under KVM.
-	// checkProcessor now covers that.
-	return layer.Digest(arguments, version, nil)
+	guestd, err := guestos.Version() // it is part of the snapshot
+	if err != nil {
+		return "", err
+	}
+	return layer.Digest(arguments, version, guestd)
 }

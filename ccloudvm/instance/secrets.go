@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
-	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // CheckSecrets refuses secrets whose hosts the list does not allow, or that have no usable value.
@@ -51,27 +49,25 @@ func (m *Manager) checkValues(r *state.Record) error {
 	return nil
 }
 
-// renewSecrets gives a running instance its edited secrets: the supervisor is replaced by one with
-// the caller's values, and the guest gets the placeholders.
+// renewSecrets gives a running instance its edited secrets: the supervisor gets the caller's
+// values, and the guest gets the placeholders.
 func (m *Manager) renewSecrets(ctx context.Context, r *state.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, supervisor.LaunchLimit)
 	defer cancel()
 	if _, err := m.Layout.Authority(r); err != nil {
 		return err
 	}
-	if pid := m.Layout.SupervisorPID(r.Name); pid != 0 {
-		syscall.Kill(pid, syscall.SIGKILL)
-		for state.Held(m.Layout.File(r.Name, state.SupervisorLockFile)) && wait.Sleep(ctx, state.PollEvery/5) == nil {
+	if supervisor.SendSecrets(ctx, m.Layout, r, m.Caller.Getenv) != nil { // it is older, or dead
+		m.killSupervisor(ctx, r.Name)
+		if err := m.adopt(ctx, r.Name); err != nil {
+			return err
 		}
 	}
-	if err := m.adopt(ctx, r.Name); err != nil {
-		return err
-	}
-	client, err := m.Enter(ctx, r.Name)
+	g, err := m.Enter(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	m.followHost(ctx, client, r, true, m.Waiting)
+	defer g.Close()
+	m.followHost(ctx, g, r, true, m.Waiting)
 	return nil
 }

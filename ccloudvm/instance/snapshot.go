@@ -88,14 +88,14 @@ func (m *Manager) takeSnapshot(ctx context.Context, r *state.Record, monitor *qe
 
 // flush makes the guest write its page cache to the disk.
 func (m *Manager) flush(ctx context.Context, r *state.Record) error {
-	client, err := m.dial(ctx, r, state.DestroyLimit)
+	g, err := m.reach(ctx, r, state.DestroyLimit, nil)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer g.Close()
 	ctx, cancel := context.WithTimeout(ctx, state.StateLimit(r.Spec.VM.MemMiB))
 	defer cancel()
-	return client.Run(ctx, guest.Command{Argv: []string{"sync"}})
+	return g.Run(ctx, guest.Command{Argv: []string{"sync"}})
 }
 
 // RestoreSnapshot returns a stopped instance to a snapshot: the disk's content and size, the CPUs

@@ -29,25 +29,21 @@ func (m *Manager) CheckSpace(ctx context.Context, name string) error {
 	if err != nil || !r.Complete {
 		return nil
 	}
-	access, err := m.access(r)
-	if err != nil {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, spaceLimit(run))
 	defer cancel()
-	client, err := guest.Dial(ctx, access)
+	g, err := m.reach(ctx, r, spaceLimit(run), nil)
 	if err != nil {
 		return nil
 	}
-	defer client.Close()
-	return checkSpace(ctx, client, r, run)
+	defer g.Close()
+	return checkSpace(ctx, g, r, run)
 }
 
-func checkSpace(ctx context.Context, client *guest.Client, r *state.Record, run state.Run) error {
+func checkSpace(ctx context.Context, g *guestos.Guest, r *state.Record, run state.Run) error {
 	ctx, cancel := context.WithTimeout(ctx, spaceLimit(run))
 	defer cancel()
 	var out guest.Output
-	err := client.Run(ctx, guest.Command{Argv: []string{"stat", "-f", "-c", "%a %S %d %c", "/"}, Stdout: &out})
+	err := g.Run(ctx, guest.Command{Argv: []string{"stat", "-f", "-c", "%a %S %d %c", "/"}, Stdout: &out})
 	if err != nil || !isFull(out.String()) {
 		return nil
 	}
@@ -56,8 +52,8 @@ func checkSpace(ctx context.Context, client *guest.Client, r *state.Record, run 
 
 // ensureSpace is checkSpace for a guest that has just started. cloud-init crashes on a full file
 // system before it can grow it, so ensureSpace does that, unless the workload configures growing.
-func (m *Manager) ensureSpace(ctx context.Context, client *guest.Client, r *state.Record, run state.Run) error {
-	full := checkSpace(ctx, client, r, run)
+func (m *Manager) ensureSpace(ctx context.Context, g *guestos.Guest, r *state.Record, run state.Run) error {
+	full := checkSpace(ctx, g, r, run)
 	if full == nil {
 		return nil
 	}
@@ -65,10 +61,10 @@ func (m *Manager) ensureSpace(ctx context.Context, client *guest.Client, r *stat
 	if bytes.Contains(config, []byte("growpart")) || bytes.Contains(config, []byte("resize_rootfs")) {
 		return full
 	}
-	if guestos.GrowRoot(ctx, client, true) != nil {
+	if guestos.GrowRoot(ctx, g, true) != nil {
 		return full
 	}
-	return checkSpace(ctx, client, r, run)
+	return checkSpace(ctx, g, r, run)
 }
 
 // isFull interprets the output of checkSpace's command. Btrfs reports no inodes at all.

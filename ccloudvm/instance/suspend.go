@@ -79,7 +79,7 @@ func (m *Manager) saveMemory(ctx context.Context, r *state.Record) error {
 	if err != nil {
 		return err
 	}
-	s.Accelerator, s.Woken, s.VGA, s.FreePages = run.Accelerator, run.Woken, run.VGA, run.FreePages
+	s.Accelerator, s.Woken, s.VGA, s.FreePages, s.Guestd = run.Accelerator, run.Woken, run.VGA, run.FreePages, run.Guestd
 	if s.Features, err = supervisor.HostFeatures(ctx, monitor, run.Accelerator); err != nil {
 		return err
 	}
@@ -103,10 +103,10 @@ func (m *Manager) goOn(ctx context.Context, r *state.Record) error {
 	if err := errors.Join(m.Layout.Forget(r.Name), m.proceed(ctx, r.Name)); err != nil {
 		return err
 	}
-	client, err := m.dial(ctx, r, state.DestroyLimit)
+	g, err := m.reach(ctx, r, state.DestroyLimit, nil)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	return m.share(ctx, client, r, nil)
+	defer g.Close()
+	return m.share(ctx, g, r, nil)
 }

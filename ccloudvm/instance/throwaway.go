@@ -26,7 +26,7 @@ func (m *Manager) Own(req *state.CreateRequest) (release func(), err error) {
 		l, err = state.Acquire(path, "")
 	}
 	if err != nil {
-		return nil, ccloudvm.HostError("cannot write to the state directory", err)
+		return nil, state.DirectoryError("cannot write to the state directory", err)
 	}
 	return l.ReleaseAndRemove, nil
 }

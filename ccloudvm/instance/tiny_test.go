@@ -47,6 +47,15 @@ func startTiny(t *testing.T, m *Manager, r *state.Record) {
 	require.NoError(t, m.Layout.Save(r))
 }
 
+// withPython lets guestd run in a tiny guest.
+func withPython(t *testing.T, m *Manager, r *state.Record) {
+	t.Helper()
+	client, err := m.EnterSSH(t.Context(), r.Name)
+	require.NoError(t, err)
+	defer client.Close()
+	vmtest.AddPython(t, client)
+}
+
 // tinyDisk is the instance without its first start.
 func tinyDisk(t *testing.T, m *Manager, name string, networks ...string) *state.Record {
 	t.Helper()
@@ -110,7 +119,7 @@ func paused(t *testing.T, m *Manager, name string) {
 func TestDevelopmentVMVerbs(t *testing.T) {
 	require.Slow(t)
 	m := testManager(t)
-	tinyGuest(t, m, "vm", "lab")
+	withPython(t, m, tinyGuest(t, m, "vm", "lab"))
 	ctx := t.Context()
 	must := func(err error) {
 		t.Helper()

@@ -61,3 +61,6 @@ func (r Report) after(delay time.Duration, text string) (stop func()) {
 		}
 	}
 }
+
+// briefly is the interval of polls that delay a command.
+const briefly = 3 * time.Millisecond

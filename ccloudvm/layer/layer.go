@@ -28,6 +28,7 @@ import (
 //	KEY-ID/layer.json   the Layer
 //	       disk.qcow2   read-only: the backing file of instances' disks
 //	       memory       the guest's RAM snapshot, if one was kept
+//	       ram devices  the same, if it is split
 //
 // A layer is not used until it is ready, so its creator can be killed at any time. Leftovers are
 // removed when the next layer is made, and by prune.
@@ -51,17 +52,26 @@ type Layer struct {
 	Name string `json:"-"` // of its directory
 }
 
-// Memory describes a layer's RAM snapshot: the machine that it fits, and the guest's host key.
+// Memory describes a layer's RAM snapshot: the machine that it fits.
 type Memory struct {
 	Shape       string           `json:"shape"` // digest of what the guest sees of its machine
 	Machine     string           `json:"machine"`
 	Accelerator qemu.Accelerator `json:"accelerator"`
-	HostKey     string           `json:"host_key"`
 	Bytes       int64            `json:"bytes"`
+	// RAMBytes is the size of the file with the main RAM, if the snapshot is split (qemu.SplitRAM).
+	RAMBytes int64 `json:"ram_bytes,omitempty"`
 	// Lease stands for the options of the guest's DHCP lease. Earlier versions did not record it.
 	Lease string `json:"lease,omitempty"`
 	// Features are those of the host's processor, if the guest ran on KVM.
 	Features []string `json:"features,omitempty"`
+}
+
+// File returns the name of the file that QEMU loads.
+func (m *Memory) File() string {
+	if m.RAMBytes != 0 {
+		return DevicesFile
+	}
+	return MemoryFile
 }
 
 // Version is part of every key, so new instances never use layers of another version.
@@ -90,9 +100,11 @@ type Store struct{ Dir string }
 
 // The files of a layer.
 const (
-	DiskFile   = "disk.qcow2"
-	MemoryFile = "memory"
-	layerFile  = "layer.json"
+	DiskFile    = "disk.qcow2"
+	MemoryFile  = "memory"
+	RAMFile     = "ram"
+	DevicesFile = "devices"
+	layerFile   = "layer.json"
 )
 
 // Path returns the path of a layer's directory, or of a file in it.
@@ -160,8 +172,10 @@ func (s Store) Usable() []Layer {
 
 // withoutDamage drops a RAM snapshot that is incomplete, as after a crash of the host.
 func (s Store) withoutDamage(one Layer) Layer {
-	if one.Memory != nil {
-		if now, err := StateOf(s.Path(one.Name, MemoryFile)); err != nil || now.Bytes != one.Memory.Bytes {
+	if m := one.Memory; m != nil {
+		state, err := StateOf(s.Path(one.Name, m.File()))
+		ram, _ := StateOf(s.Path(one.Name, RAMFile))
+		if err != nil || state.Bytes != m.Bytes || ram.Bytes != m.RAMBytes {
 			one.Memory = nil
 		}
 	}

@@ -15,11 +15,12 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestd"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // VM is a running VM of a project.
@@ -65,7 +66,7 @@ func (vm VM) firstURLPatience() time.Duration {
 
 // Serves reports whether the commands have started something that may yet answer HTTP requests.
 func (vm VM) Serves(endpoints []Endpoint) bool {
-	return len(vm.eachServer("")) > 0 || vm.composes() && slices.ContainsFunc(endpoints, func(e Endpoint) bool { return !forward.IsServicePort(e.Guest) })
+	return slices.ContainsFunc(vm.commands, func(c command) bool { return c.server != "" }) || vm.composes() && slices.ContainsFunc(endpoints, func(e Endpoint) bool { return !forward.IsServicePort(e.Guest) })
 }
 
 func (vm VM) composes() bool { return slices.ContainsFunc(vm.commands, command.composes) }
@@ -111,31 +112,12 @@ func cutBackground(command string) (before string, found bool) {
 var errUnbound = errors.New("a guest_only directory is not mounted")
 
 // run checks the bind mounts, stops the servers that are no longer among the commands, and runs the
-// commands. It takes one SSH session.
+// commands.
 func (vm *VM) run(ctx context.Context, binds []state.Bind, o Options) error {
-	begin := []string{"begin", vm.Name, strconv.Itoa(int(vm.patience.Seconds())), strconv.Itoa(int(vm.firstURLPatience().Seconds()))}
-	var calls []string
-	for _, b := range binds {
-		if inside(guestOnlyDir, b.From) {
-			calls = append(calls, guest.Quote("bound", b.From, b.To))
-		}
-	}
-	if o.Restart && (vm.composes() || vm.DevContainer) {
-		calls = append(calls, "restart_containers")
-	}
-	for i, c := range vm.commands {
-		switch {
-		case c.composes():
-			calls = append(calls, guest.Quote("run", strconv.Itoa(i), c.text, "check_containers"), "await_containers")
-		case c.server == "":
-			calls = append(calls, guest.Quote("run", strconv.Itoa(i), c.text))
-		default:
-			if calls = append(calls, guest.Quote("serve", c.server, c.text)); !o.Restart {
-				begin = append(begin, c.server)
-			}
-		}
-	}
-	return vm.call(ctx, slices.Concat([]string{guest.Quote(begin...)}, calls, vm.eachServer("await"), vm.eachServer("check")), o)
+	return vm.call(ctx, (*guestos.Guest).Up, o, guestos.Up{
+		Binds: guestOnlyBinds(binds), Patience: vm.patience, LongPatience: vm.firstURLPatience(),
+		Restart: o.Restart, RestartContainers: o.Restart && (vm.composes() || vm.DevContainer),
+	})
 }
 
 // stopServers stops all servers that up has started.
@@ -146,75 +128,65 @@ func (vm *VM) stopServers(ctx context.Context, o Options) error {
 // Check returns an error if a new server has failed since [Project.Up] saw it listen, or a
 // container of Compose has.
 func (vm *VM) Check(ctx context.Context, o Options) error {
-	calls := vm.eachServer("check")
-	if vm.composes() {
-		calls = append(calls, "check_containers")
-	} else if len(vm.ports) == 0 {
+	if !vm.composes() && len(vm.ports) == 0 {
 		return nil
 	}
-	return vm.call(ctx, calls, o)
+	return vm.call(ctx, (*guestos.Guest).CheckUp, o, guestos.Up{})
 }
 
 // Logs returns the command that prints the end of the output of a VM's servers and containers.
 func Logs(follow bool) (guest.Command, error) {
-	script, err := templates.Read("ccloudvm/up.sh")
-	return guest.Command{Argv: []string{"sh"}, Stdin: strings.NewReader(fmt.Sprintf("%slogs %t < /dev/null\n", script, follow))}, err
+	return guestos.Script("logs.sh", strconv.FormatBool(follow))
 }
 
-func (vm *VM) eachServer(function string) (calls []string) {
-	for i, c := range vm.commands {
-		if c.server != "" {
-			calls = append(calls, guest.Quote(function, strconv.Itoa(i), c.server))
-		}
+// call runs an operation on the VM's commands in the guest.
+func (vm *VM) call(ctx context.Context, operation func(*guestos.Guest, context.Context, guestos.Up) (guestos.UpReport, error), o Options, up guestos.Up) error {
+	up.VM, up.Dir, up.Env, up.Stderr = vm.Name, vm.dir, o.Env, o.Stderr
+	for _, c := range vm.commands {
+		up.Commands = append(up.Commands, guestos.UpCommand{Text: c.text, Server: c.server, Composes: c.composes()})
 	}
-	return calls
-}
-
-// call calls functions of up.sh in the guest. The script is passed on standard input, so that a
-// command's `pkill -f` does not match it.
-func (vm *VM) call(ctx context.Context, calls []string, o Options) error {
-	script, err := templates.Read("ccloudvm/up.sh")
-	if err != nil {
-		return err
-	}
-	script += "{\n" + strings.Join(calls, "\n") + "\n} < /dev/null\n"
 	ctx, cancel := limited(ctx, "project.up")
 	defer cancel()
-	var out guest.Output
-	err = o.Run(ctx, vm.Name, guest.Command{Argv: []string{"sh"}, Login: true, Env: o.Env, Dir: vm.dir, Stdin: strings.NewReader(script), Stdout: &out})
+	var report guestos.UpReport
+	err := o.InGuest(ctx, vm.Name, func(ctx context.Context, g *guestos.Guest) (err error) {
+		report, err = operation(g, ctx, up)
+		return err
+	})
 	if exit, ok := errors.AsType[*guest.ExitError](err); ok {
 		err = ccloudvm.GuestError(nil, "the shell for project.up in %s ended with status %d; `ccloudvm up` tries again", vm.Name, exit.Code)
+	} else if failure, ok := errors.AsType[*guestd.Error](err); ok {
+		err = ccloudvm.GuestError(nil, "cannot run project.up in %s: %v; `ccloudvm up` tries again", vm.Name, failure)
 	}
 	if err != nil {
 		return instance.EndedBy(ctx, err, "up")
 	}
-	return vm.readReports(out.String(), o)
+	return vm.act(report, o)
 }
 
-// readReports acts on the output of up.sh: in each line, a word and its arguments.
-func (vm *VM) readReports(reports string, o Options) error {
-	for line := range strings.Lines(reports) {
-		var word string
-		var n, status int
-		_, _ = fmt.Sscan(line, &word, &n, &status)
-		switch {
-		case word == "unbound":
-			return errUnbound
-		case word == "port":
-			vm.ports = append(vm.ports, n)
-		case word == "container":
-			return ccloudvm.GuestError(nil, "the %s; %s", terminal.Printable(strings.TrimSpace(line)), vm.waysOn())
-		case n < 0 || n >= len(vm.commands):
-		case word == "failed":
-			return ccloudvm.GuestError(nil, "%q failed with status %d; %s", vm.commands[n].text, status, vm.waysOn())
-		case word == "ended":
-			o.Say("warning: %q has ended with status 0; see `ccloudvm logs --servers %s`.", vm.commands[n].text, vm.Name)
-			vm.commands[n].server = "" // Check need not repeat this
-		case word == "silent":
-			o.Say("%q is running, but no port of it was seen yet.", vm.commands[n].text)
+// act tells the user what the guest has reported.
+func (vm *VM) act(report guestos.UpReport, o Options) error {
+	vm.ports = append(vm.ports, report.Ports...)
+	for i, c := range vm.commands {
+		if slices.Contains(report.Silent, i) {
+			o.Say("%q is running, but no port of it was seen yet.", c.text)
+		}
+		if slices.Contains(report.Ended, i) {
+			o.Say("warning: %q has ended with status 0; see `ccloudvm logs --servers %s`.", c.text, vm.Name)
+			vm.commands[i].server = "" // Check need not repeat this
 		}
 	}
-	return nil
+	switch i := report.Failed; {
+	case report.Unbound:
+		return errUnbound
+	case report.Container != "":
+		return ccloudvm.GuestError(nil, "the container %s; %s", terminal.Printable(report.Container), vm.waysOn())
+	case i == nil:
+		return nil
+	case *i < 0 || *i >= len(vm.commands):
+		return ccloudvm.GuestError(nil, "project.up failed; %s", vm.waysOn())
+	default:
+		return ccloudvm.GuestError(nil, "%q failed with status %d; %s", vm.commands[*i].text, report.Status, vm.waysOn())
+	}
 }
 
 func (vm *VM) waysOn() string {

@@ -5,23 +5,30 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// shell runs up commands on this machine, each time in a new session as sshd does.
-type shell struct{ *fixture }
+// shell runs up commands on this machine.
+type shell struct {
+	*fixture
+	guest *guestos.Guest
+}
 
 func newShell(t *testing.T) shell {
-	require.Command(t, "python3", "ss")
-	s := shell{newFixture(t, "")}
+	require.Command(t, "python3")
+	s := shell{fixture: newFixture(t, "")}
+	client := vmtest.LocalGuest(t, s.home, "DOCKER_HOST=unix://"+s.home+"/none")
+	s.guest = &guestos.Guest{Login: func(context.Context) (*guest.Client, error) { return client, nil }}
+	t.Cleanup(s.guest.Close)
 	s.write("server.py", "import signal, socket\ns = socket.create_server(('127.0.0.1', 0))\nsignal.pause()\n")
 	t.Cleanup(func() { s.run() })
 	return s
@@ -29,13 +36,10 @@ func newShell(t *testing.T) shell {
 
 func (s shell) options(out io.Writer) Options {
 	return Options{
-		Say: func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) },
-		Run: func(ctx context.Context, _ string, c guest.Command) error {
-			cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
-			cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Dir, c.Stdin, c.Stdout, out
-			cmd.Env, cmd.SysProcAttr = append(os.Environ(), "HOME="+s.home), &syscall.SysProcAttr{Setsid: true}
-			cmd.Env = append(cmd.Env, "TOKEN="+c.Env["TOKEN"], "DOCKER_HOST=unix://"+s.home+"/none")
-			return cmd.Run()
+		Say:    func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) },
+		Stderr: out,
+		InGuest: func(ctx context.Context, _ string, work func(context.Context, *guestos.Guest) error) error {
+			return work(ctx, s.guest)
 		},
 	}
 }
@@ -131,6 +135,6 @@ func TestRestartGivesAServerNewVariables(t *testing.T) {
 	logs, err := Logs(false)
 	require.NoError(t, err)
 	logs.Stdout = &out
-	require.NoError(t, o.Run(t.Context(), "vm", logs))
+	require.NoError(t, s.guest.Run(t.Context(), logs))
 	s.says(&out, "token=new")
 }

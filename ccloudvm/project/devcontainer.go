@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -21,7 +22,10 @@ func (vm *VM) installDevContainerProgram(ctx context.Context, o Options) error {
 		return err
 	}
 	argv := []string{"sudo", "-n", "sh", "-ec", `cat > "$0"; chmod 755 "$0"`, "/usr/local/bin/" + devContainerProgram}
-	if err := o.Run(ctx, vm.Name, guest.Command{Argv: argv, Stdin: strings.NewReader(script)}); err != nil {
+	err = o.InGuest(ctx, vm.Name, func(ctx context.Context, g *guestos.Guest) error {
+		return g.Run(ctx, guest.Command{Argv: argv, Stdin: strings.NewReader(script), Stderr: o.Stderr})
+	})
+	if err != nil {
 		return ccloudvm.GuestError(nil, "cannot install %s in %s: %v", devContainerProgram, vm.Name, err)
 	}
 	return nil

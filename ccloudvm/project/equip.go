@@ -2,12 +2,11 @@ package project
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -22,13 +21,13 @@ func (p *Project) equip(ctx context.Context, vm *VM, packages []string, o Option
 	}
 	ctx, cancel := limited(ctx, "the installation")
 	defer cancel()
-	client, err := p.m.Enter(ctx, r.Name)
+	g, err := p.m.Enter(ctx, r.Name)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer g.Close()
 	began := time.Now()
-	if err := install(ctx, client, r, packages, o); err != nil {
+	if err := install(ctx, g, r, packages, o); err != nil {
 		for _, refusal := range p.m.Layout.EgressLog(r.Name).Since(began) {
 			o.Say("warning: %s", refusal)
 		}
@@ -37,7 +36,7 @@ func (p *Project) equip(ctx context.Context, vm *VM, packages []string, o Option
 	if err := vm.stopServers(ctx, o); err != nil {
 		return err
 	}
-	if err := guestos.SetBinds(ctx, client, r.User, r.Project.Binds); err != nil {
+	if err := g.SetBinds(ctx, r.User, r.Project.Binds); err != nil {
 		return err
 	}
 	return p.m.Amend(ctx, r.Name, func(r *state.Record) { r.Project.Pending = false })
@@ -46,28 +45,22 @@ func (p *Project) equip(ctx context.Context, vm *VM, packages []string, o Option
 // RestoreGuestOnly mounts the guest_only directories again if one is no longer mounted, and reports
 // whether it did. The guest's kernel detaches such a mount when the host removes the directory
 // beneath it, as `git clean` does.
-func RestoreGuestOnly(ctx context.Context, client *guest.Client, r *state.Record) (bool, error) {
+func RestoreGuestOnly(ctx context.Context, g *guestos.Guest, r *state.Record) (bool, error) {
 	if len(GuestOnly(r)) == 0 || !r.Complete || r.Project.Pending || r.Orphaned() != "" {
 		return false, nil
 	}
-	check := []string{"sh", "-c", `while [ $# -gt 0 ]; do [ "$1" -ef "$2" ] || exit; shift 2; done`, "sh"}
-	for _, b := range r.Project.Binds {
-		if inside(guestOnlyDir, b.From) {
-			check = append(check, b.From, b.To)
-		}
-	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := client.Run(ctx, guest.Command{Argv: check}); !errors.As(err, new(*guest.ExitError)) {
+	if bound, err := g.Bound(ctx, guestOnlyBinds(r.Project.Binds)); bound || err != nil {
 		return false, nil // the user's command reports a lost connection
 	}
-	return true, guestos.SetBinds(ctx, client, r.User, r.Project.Binds)
+	return true, g.SetBinds(ctx, r.User, r.Project.Binds)
 }
 
-func install(ctx context.Context, client *guest.Client, r *state.Record, packages []string, o Options) error {
+func install(ctx context.Context, g *guestos.Guest, r *state.Record, packages []string, o Options) error {
 	if len(packages) > 0 {
 		o.Say("%s: installing what is missing of %s", r.Name, strings.Join(packages, ", "))
-		if _, err := guestos.AsRoot(ctx, client, "packages.sh", nil, packages...); err != nil {
+		if _, err := guestos.AsRoot(ctx, g, "packages.sh", nil, packages...); err != nil {
 			return ccloudvm.GuestError(err, "cannot install the packages of %s in %s: %v", File, r.Name, err)
 		}
 	}
@@ -75,5 +68,9 @@ func install(ctx context.Context, client *guest.Client, r *state.Record, package
 		return nil
 	}
 	o.Say("%s: installing what is missing of %s", r.Name, strings.Join(append([]string{"mise"}, r.Spec.Tools.List()...), ", "))
-	return guestos.InstallTools(ctx, client, r.Spec.Tools)
+	return guestos.InstallTools(ctx, g, r.Spec.Tools)
+}
+
+func guestOnlyBinds(binds []state.Bind) []state.Bind {
+	return slices.DeleteFunc(slices.Clone(binds), func(b state.Bind) bool { return !inside(guestOnlyDir, b.From) })
 }

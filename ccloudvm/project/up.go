@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,7 +14,6 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -39,8 +39,10 @@ type Options struct {
 	Say func(format string, args ...any)
 	// Show shows the progress of long work.
 	Show func(work func(instance.Report) (ccloudvm.Instance, error)) error
-	// Run runs a command in a guest, and shows its standard error.
-	Run func(ctx context.Context, name string, cmd guest.Command) error
+	// InGuest connects to a VM's guest, and calls work.
+	InGuest func(ctx context.Context, name string, work func(context.Context, *guestos.Guest) error) error
+	// Stderr receives the output of the project's commands.
+	Stderr io.Writer
 }
 
 // stepLimit bounds a command, an installation and the wait for another up.
@@ -180,12 +182,12 @@ func (p *Project) sayUnused(machines []machine, o Options) {
 // runCommands tells a guest the addresses of the project's machines, and runs its up commands.
 func (p *Project) runCommands(ctx context.Context, vm *VM, m machine, hosts []string, o Options) error {
 	if len(hosts) > 0 {
-		client, err := p.m.Enter(ctx, vm.Name)
+		g, err := p.m.Enter(ctx, vm.Name)
 		if err != nil {
 			return err
 		}
-		defer client.Close()
-		if _, err := guestos.AsRoot(ctx, client, "machines.sh", nil, hosts...); err != nil {
+		defer g.Close()
+		if _, err := guestos.AsRoot(ctx, g, "machines.sh", nil, hosts...); err != nil {
 			return ccloudvm.GuestError(err, "cannot write /etc/hosts in %s: %v", vm.Name, err)
 		}
 	}

@@ -113,7 +113,10 @@ func (a *args) base(m Machine) {
 	if m.Padded {
 		memory = strconv.Itoa(m.MemoryMiB<<10+paddingKiB) + "K"
 	}
-	if m.MemoryFD != 0 { // since QEMU 8.1, x-ignore-shared does not apply to memory-backend-memfd
+	if m.RAMFile != "" {
+		machine += ",memory-backend=" + mainRAM(m.arch())
+		a.add("-object", fmt.Sprintf("memory-backend-file,id=%s,size=%s,share=off,mem-path=%s", mainRAM(m.arch()), memory, escape(m.RAMFile)))
+	} else if m.MemoryFD != 0 { // since QEMU 8.1, x-ignore-shared does not apply to memory-backend-memfd
 		machine += ",memory-backend=ram"
 		a.add("-object", fmt.Sprintf("memory-backend-file,id=ram,size=%s,share=on,mem-path=/proc/self/fd/%d", memory, m.MemoryFD))
 	} else if m.usesVirtiofs() {
@@ -348,8 +351,12 @@ func (a *args) channels(channels []Channel) {
 	a.add("-device", "virtio-serial-pci")
 	for i, c := range channels {
 		id := "channel" + strconv.Itoa(i)
+		device := "virtserialport"
+		if c.ID != "" {
+			id, device = c.ID, device+",id="+c.ID
+		}
 		a.add("-chardev", "socket,id="+id+","+listener(c.Socket, c.FD)+",server=on,wait=off",
-			"-device", "virtserialport,chardev="+id+",name="+escape(c.Name))
+			"-device", device+",chardev="+id+",name="+escape(c.Name))
 	}
 }
 

@@ -163,7 +163,7 @@ func (l Launch) awaitMonitor(ctx context.Context, reaped <-chan struct{}) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
+	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		m, err := Dial(ctx, l.Machine.Monitors[0])
@@ -187,11 +187,13 @@ func Stderr(dir string) string {
 		return ""
 	}
 	const end = 2048
-	b = b[max(0, len(b)-end):]
+	if len(b) > end {
+		_, b, _ = bytes.Cut(b[len(b)-end:], []byte("\n"))
+	}
 	var lines []string
 	for line := range bytes.Lines(b) {
 		text := strings.TrimSpace(string(line))
-		if text != "" && !strings.Contains(text, ": warning: ") {
+		if text != "" && !strings.Contains(text, ": warning: ") && !strings.Contains(text, "ram_block_discard") { // see Machine.RAMFile
 			for _, a := range arch.All() {
 				text = strings.TrimPrefix(text, a.QEMU+": ")
 			}

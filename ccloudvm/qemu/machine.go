@@ -30,6 +30,10 @@ type Machine struct {
 	// runs. Save such a machine with [Monitor.SaveShared].
 	MemoryFD int
 
+	// RAMFile, unless empty, is a file that [SplitRAM] wrote. The machine maps it copy-on-write,
+	// and so shares the pages that it does not change. A balloon makes QEMU punch holes into that
+	// file, so a machine with one must be denied fallocate(2).
+	RAMFile string
 	// Padded adds 8 KiB of memory; see [Hardware.LosesWrites].
 	Padded bool
 
@@ -250,6 +254,9 @@ type Channel struct {
 	Name   string
 	Socket string
 	FD     int // of a listening socket in the QEMU process, instead of Socket; 0 means none
+	// ID, if set, names the device. QEMU then sends the event VSERPORT_CHANGE when the guest opens
+	// or closes the port; see [Monitor.ChannelOpen].
+	ID string
 }
 
 // Console is the first serial port of the guest.

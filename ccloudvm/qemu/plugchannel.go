@@ -85,3 +85,19 @@ func (m *Monitor) RemoveChannels(ctx context.Context, all bool) error {
 	}
 	return nil
 }
+
+// ChannelOpen reports whether a program in the guest has the port of the [Channel] with this ID
+// open.
+func (m *Monitor) ChannelOpen(ctx context.Context, id string) (bool, error) {
+	var backends []struct {
+		Label string
+		Open  bool `json:"frontend-open"`
+	}
+	err := m.Execute(ctx, "query-chardev", nil, &backends)
+	for _, b := range backends {
+		if b.Label == id {
+			return b.Open, nil
+		}
+	}
+	return false, err
+}

@@ -46,26 +46,38 @@ func (m *Monitor) ignoreShared(ctx context.Context) error {
 	return m.Execute(ctx, "migrate-set-capabilities", map[string]any{"capabilities": capabilities}, nil)
 }
 
-func packRAM(ctx context.Context, to io.Writer, ram *os.File) error {
+// eachExtent calls visit for each part of a file that is not a hole.
+func eachExtent(ctx context.Context, file *os.File, visit func(extent) error) error {
 	for end := int64(0); ctx.Err() == nil; {
-		start, err := ram.Seek(end, unix.SEEK_DATA)
+		start, err := file.Seek(end, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) { // only a hole is left
-			return binary.Write(to, binary.BigEndian, extent{})
+			return nil
 		}
 		if err == nil {
-			end, err = ram.Seek(start, unix.SEEK_HOLE)
+			end, err = file.Seek(start, unix.SEEK_HOLE)
 		}
 		if err == nil {
-			err = binary.Write(to, binary.BigEndian, extent{start, end - start})
-		}
-		if err == nil {
-			_, err = io.Copy(to, io.NewSectionReader(ram, start, end-start))
+			err = visit(extent{start, end - start})
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return context.Cause(ctx)
+}
+
+func packRAM(ctx context.Context, to io.Writer, ram *os.File) error {
+	err := eachExtent(ctx, ram, func(e extent) error {
+		if err := binary.Write(to, binary.BigEndian, e); err != nil {
+			return err
+		}
+		_, err := io.Copy(to, io.NewSectionReader(ram, e.Offset, e.Length))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return binary.Write(to, binary.BigEndian, extent{})
 }
 
 func unpackRAM(ctx context.Context, ram *os.File, from io.Reader) error {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // stateFD is what QEMU calls the file that a machine's state goes to or comes from.
@@ -38,7 +40,10 @@ func (m *Monitor) save(ctx context.Context, file *os.File, direct bool) error {
 	if err != nil {
 		return err
 	}
-	return m.pipeState(ctx, "migrate", its, ours, file, ours)
+	return m.pipeState(ctx, "migrate", its, ours, func() error {
+		_, err := io.Copy(file, ours)
+		return err
+	})
 }
 
 // Restore gives the state that [Monitor.Save] wrote to a machine that was started with
@@ -52,11 +57,19 @@ func (m *Monitor) restore(ctx context.Context, file *os.File, direct bool) error
 	if direct {
 		return m.moveState(ctx, "migrate-incoming", file, nil)
 	}
+	return m.restoreFrom(ctx, func(to io.Writer) error {
+		_, err := io.Copy(to, file)
+		return err
+	})
+}
+
+// restoreFrom loads the state that write produces.
+func (m *Monitor) restoreFrom(ctx context.Context, write func(io.Writer) error) error {
 	its, ours, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	return m.pipeState(ctx, "migrate-incoming", its, ours, ours, file)
+	return m.pipeState(ctx, "migrate-incoming", its, ours, func() error { return write(ours) })
 }
 
 // takesStateFiles says whether QEMU takes the descriptor of a plain file for a state. Version 11
@@ -67,12 +80,12 @@ func (m *Monitor) takesStateFiles(ctx context.Context) bool {
 }
 
 // pipeState moves a state through a pipe with the ends its and ours, and closes both.
-func (m *Monitor) pipeState(ctx context.Context, command string, its, ours *os.File, to io.Writer, from io.Reader) error {
+func (m *Monitor) pipeState(ctx context.Context, command string, its, ours *os.File, move func() error) error {
 	defer its.Close()
 	defer context.AfterFunc(ctx, func() { ours.Close() })()
 	copied := make(chan error, 1)
 	go func() {
-		_, err := io.Copy(to, from)
+		err := move()
 		ours.Close()
 		if errors.Is(err, os.ErrClosed) || errors.Is(err, syscall.EPIPE) {
 			err = context.Cause(ctx) // or QEMU has stopped, and tells why
@@ -102,9 +115,7 @@ func (m *Monitor) moveState(ctx context.Context, command string, file *os.File, 
 
 // awaitState returns when a state is written or read as a whole.
 func (m *Monitor) awaitState(ctx context.Context) error {
-	tick := time.NewTicker(stateEvery)
-	defer tick.Stop()
-	for {
+	for try := 0; ; try++ {
 		progress, err := m.Migration(ctx)
 		switch {
 		case errors.Is(err, ErrUnresponsive) && ctx.Err() == nil: // it reads from a slow disk
@@ -114,7 +125,7 @@ func (m *Monitor) awaitState(ctx context.Context) error {
 			return progress.Err()
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(wait.Backoff(time.Millisecond, stateEvery, try)):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

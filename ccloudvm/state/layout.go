@@ -1,11 +1,15 @@
 package state
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/base"
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
@@ -43,6 +47,7 @@ import (
 //	    runs.lock                held by it while it knows that the guest runs (voucher)
 //	    ssh.config known_hosts   for OpenSSH and editors
 //	    memory suspended.json    the saved state of a suspended guest (suspension)
+//	    ram                      the main RAM of that state, if it is a layer's and split
 //	    qemu.*                   package qemu's notes about the process
 //
 // Sockets have short paths of their own (qemu.SocketDir), and those of networks lie beside them
@@ -64,12 +69,16 @@ const (
 	SupervisorLockFile = "supervisor.lock"
 	RunsLockFile       = "runs.lock"
 	MemoryFile         = "memory"
+	RAMFile            = "ram"
 	SuspendedFile      = "suspended.json"
 
 	SuperviseSocket = "supervise.qmp"
 	CommandSocket   = "command.qmp"
 	StatusSocket    = "status.qmp"
 	ProgressSocket  = "progress"
+	GuestdSocket    = "guestd" // QEMU's end of guestd's port, which only the supervisor uses
+	RelaySocket     = "relay"  // where the supervisor relays guestd
+	SecretsSocket   = "secrets"
 	PortsSocket     = "ports"
 )
 
@@ -120,8 +129,21 @@ func (l Layout) SSHConfig(name string) string { return l.File(name, "ssh.config"
 // KeyFile is the private key that opens every instance.
 func (l Layout) KeyFile() string { return filepath.Join(l.State, KeyFile) }
 
+// Prepare creates the state directory.
 func (l Layout) Prepare() error {
-	return os.MkdirAll(filepath.Join(l.State, InstancesDir), 0o700)
+	if err := os.MkdirAll(filepath.Join(l.State, InstancesDir), 0o700); err != nil {
+		return DirectoryError("cannot create the state directory", err)
+	}
+	return nil
+}
+
+// DirectoryError explains a failure to write to the state directory or the cache.
+func DirectoryError(what string, err error) error {
+	remedy := "set HOME to a directory that you can write to, or set XDG_DATA_HOME and XDG_CACHE_HOME"
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		remedy = "free some space"
+	}
+	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err, Text: fmt.Sprintf("%s (%v): %s", what, err, remedy)}
 }
 
 func (l Layout) Bases() base.Store { return base.Store{Dir: filepath.Join(l.State, "bases")} }

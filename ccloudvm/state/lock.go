@@ -90,7 +90,7 @@ const allocationWait = time.Minute
 // Hold takes the instance's lock for a command.
 func (l Layout) Hold(ctx context.Context, name, verb string) (*Lock, error) {
 	if err := l.Prepare(); err != nil {
-		return nil, ccloudvm.HostError("cannot create the state directory", err)
+		return nil, err
 	}
 	lock, err := Await(ctx, l.Dir(name)+LockSuffix, fmt.Sprintf("ccloudvm %s (process %d)", verb, os.Getpid()), lockWait)
 	if errors.Is(err, errLocked) {

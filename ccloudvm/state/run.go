@@ -62,6 +62,8 @@ type Run struct {
 	VGA bool `json:"vga,omitempty"`
 	// it has free page reporting, which earlier releases lacked
 	FreePages bool `json:"free_pages,omitempty"`
+	// it has the port of guestd, which earlier releases lacked
+	Guestd bool `json:"guestd,omitempty"`
 	// its virtiofs devices are hot-pluggable, unlike those of earlier releases
 	PlugsVirtiofs bool `json:"plugs_virtiofs,omitempty"`
 	// its guest resumed from a layer's RAM snapshot, and has not rebooted since

@@ -19,10 +19,13 @@ type Suspension struct {
 	VM     ccloudvm.VM      `json:"vm"`
 	Shares []ccloudvm.Share `json:"shares"`
 	At     time.Time        `json:"at"`
+	// its main RAM is in RAMFile (qemu.SplitRAM)
+	Split bool `json:"split,omitempty"`
 	// the memory is, or once was, that of another instance (qemu.Machine.FormerNetwork)
 	Woken     bool `json:"woken,omitempty"`
 	VGA       bool `json:"vga,omitempty"`        // as in Run
 	FreePages bool `json:"free_pages,omitempty"` // as in Run
+	Guestd    bool `json:"guestd,omitempty"`     // as in Run
 }
 
 func (l Layout) Suspension(name string) (s Suspension, suspended bool) {
@@ -32,7 +35,7 @@ func (l Layout) Suspension(name string) (s Suspension, suspended bool) {
 
 // Forget removes a suspended guest's memory.
 func (l Layout) Forget(name string) error {
-	for _, file := range []string{SuspendedFile, MemoryFile} {
+	for _, file := range []string{SuspendedFile, MemoryFile, RAMFile} {
 		if err := os.Remove(l.File(name, file)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

@@ -39,9 +39,17 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 	if s.sockets, err = qemu.SocketDir(dir); err != nil {
 		return qemu.Process{}, err
 	}
+	if s.forRelay, err = s.listen(state.RelaySocket); err != nil {
+		return qemu.Process{}, err
+	}
+	if s.forSecrets, err = s.listen(state.SecretsSocket); err != nil {
+		return qemu.Process{}, err
+	}
 	if p, err := qemu.Attach(dir); err == nil {
 		s.log.Info("QEMU is already running", "pid", p.PID)
 		return p, nil
+	} else if s.adopts {
+		return p, err // it was stopped meanwhile
 	}
 	saved, suspended := s.layout.Suspension(s.record.Name)
 	if suspended {
@@ -77,9 +85,9 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 func (s *supervisor) noteStart(accelerator qemu.Accelerator, saved *state.Suspension) {
 	s.note(func(r *state.Run) {
 		r.Started, r.Accelerator, r.VM, r.Shares = time.Now(), accelerator, &s.record.Spec.VM, s.record.Shares
-		r.Woken, r.VGA, r.FreePages, r.PlugsVirtiofs = false, true, true, s.record.UsesVirtiofs()
+		r.Woken, r.VGA, r.FreePages, r.Guestd, r.PlugsVirtiofs = false, true, true, true, s.record.UsesVirtiofs()
 		if saved != nil {
-			r.Woken, r.VGA, r.FreePages = saved.Woken, saved.VGA, saved.FreePages
+			r.Woken, r.VGA, r.FreePages, r.Guestd = saved.Woken, saved.VGA, saved.FreePages, saved.Guestd
 		}
 	})
 }
@@ -121,6 +129,12 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 	if saved != nil {
 		m.Type, m.Incoming, m.FormerNetwork, m.NoVGA = saved.Machine, true, saved.Woken, !saved.VGA
 		m.FreePages, m.Shares = saved.FreePages, WithoutVirtiofs(m.Shares)
+		if s.mapsRAM(*saved) {
+			m.RAMFile = s.layout.File(s.record.Name, state.RAMFile)
+		}
+		if !saved.Guestd {
+			m.Channels = m.Channels[:1]
+		}
 	}
 	if err := errors.Join(s.openNetworks(), s.copyHandOver()); err != nil {
 		return qemu.Process{}, err
@@ -159,7 +173,7 @@ func (s *supervisor) restore(ctx context.Context, saved state.Suspension) error 
 	if err := checkProcessor(ctx, monitor, saved.Features); err != nil {
 		return err
 	}
-	if err := restoreState(ctx, s.layout, monitor, s.record, file); err != nil {
+	if err := s.restoreState(ctx, monitor, saved, file); err != nil {
 		if words := qemu.Stderr(s.layout.Dir(name)); words != "" {
 			err = errors.New(words)
 		}
@@ -195,7 +209,13 @@ func startMachine(ctx context.Context, l qemu.Launch) (qemu.Process, error) {
 		l.Machine.Shares[i].VirtiofsFD = firstExtraFD + len(l.Files)
 		l.Files = append(l.Files, connection)
 	}
-	return withStopSignalsBlocked(func() (qemu.Process, error) { return qemu.Start(ctx, l) })
+	start := func() (qemu.Process, error) {
+		return withStopSignalsBlocked(func() (qemu.Process, error) { return qemu.Start(ctx, l) })
+	}
+	if l.Machine.RAMFile != "" {
+		return withoutFallocate(start)
+	}
+	return start()
 }
 
 // firstExtraFD is the descriptor of a child's first file after standard error.

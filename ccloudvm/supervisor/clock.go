@@ -3,9 +3,6 @@ package supervisor
 import (
 	"context"
 	"time"
-
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 )
 
 // A guest's clock stops while the guest is paused or its host sleeps, and does not follow when
@@ -59,15 +56,5 @@ func (s *supervisor) keepTime(ctx context.Context) {
 func (s *supervisor) setClock(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, clockEffort)
 	defer cancel()
-	r, _ := s.live.get() // the SSH port may have been edited
-	access, err := s.layout.Access(r)
-	if err != nil {
-		return err
-	}
-	client, err := guest.Wait(ctx, access)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return guestos.SetClock(ctx, client)
+	return s.guest.Load().SetClock(ctx)
 }

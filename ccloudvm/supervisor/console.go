@@ -11,18 +11,18 @@ import (
 
 // offerConsole is the service that prepares a guest which got no credential at boot: its systemd
 // is too old, or an earlier release started it.
-func (s *supervisor) offerConsole(ctx context.Context, client *guest.Client) error {
+func (s *supervisor) offerConsole(ctx context.Context, g *guestos.Guest) error {
 	files, err := guest.ShellFiles()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, guestos.ScriptLimit)
+	ctx, cancel := context.WithTimeout(ctx, guestos.DefaultLimit)
 	defer cancel()
 	const install = `[ -e "$0" ] || [ ! -d /run/systemd/system ] || { sudo -n systemd-tmpfiles --create - && echo installed; }`
 	var out guest.Output
-	err = client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", install, guest.ShellRules}, Stdin: strings.NewReader(files), Stdout: &out})
+	err = g.Run(ctx, guest.Command{Argv: []string{"sh", "-c", install, guest.ShellRules}, Stdin: strings.NewReader(files), Stdout: &out})
 	if err == nil && out.String() != "" {
-		err = s.protectKey(ctx, client)
+		err = s.protectKey(ctx, g)
 	}
 	if _, failed := errors.AsType[*guest.ExitError](err); failed {
 		s.log.Info("cannot prepare the guest for a lockout", "err", err)
@@ -32,11 +32,11 @@ func (s *supervisor) offerConsole(ctx context.Context, client *guest.Client) err
 }
 
 // protectKey runs key.sh in advance, for a guest that boots without a console.
-func (s *supervisor) protectKey(ctx context.Context, client *guest.Client) error {
+func (s *supervisor) protectKey(ctx context.Context, g *guestos.Guest) error {
 	r, _ := s.live.get()
 	access, err := s.layout.Access(r)
 	if err == nil {
-		_, err = guestos.AsRoot(ctx, client, "key.sh", nil, access.User, guestos.AuthorizedKey(access))
+		_, err = guestos.AsRoot(ctx, g, "key.sh", nil, access.User, guestos.AuthorizedKey(access))
 	}
 	return err
 }

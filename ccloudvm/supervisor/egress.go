@@ -53,14 +53,29 @@ func (s *supervisor) copyHandOver() error {
 	return os.Chmod(path, 0o700)
 }
 
-// serveEgress runs a sandbox's proxy until ctx ends.
+// serveEgress runs a sandbox's proxy until ctx ends. New keys restart it, which closes the
+// connections that use the old ones.
 func (s *supervisor) serveEgress(ctx context.Context) error {
+	for {
+		k := s.keys.Load()
+		serving, stop := context.WithCancel(ctx)
+		detach := context.AfterFunc(k.current, stop)
+		err := s.runProxy(serving, k)
+		detach()
+		stop()
+		if k.current.Err() == nil || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func (s *supervisor) runProxy(ctx context.Context, k *keys) error {
 	listener, err := egress.Listen(filepath.Join(s.sockets, state.EgressSocket))
 	if err != nil {
 		return err
 	}
 	proxy := &egress.Proxy{List: s.allowList, Lookup: net.DefaultResolver.LookupNetIP, Log: s.layout.EgressLog(s.record.Name)}
-	proxy.Remedy, proxy.Secrets, proxy.Authority = s.howToAllow, s.secrets, s.authority
+	proxy.Remedy, proxy.Secrets, proxy.Authority = s.howToAllow, k.secrets, k.authority
 	if p, err := workload.HostProxy(os.Getenv); err != nil {
 		proxy.Upstream = func(*url.URL) (*url.URL, error) { return nil, err }
 	} else {

@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/watch"
 )
 
 // relayFileEvents is the service that wakes the guest's file watchers when the host changes a file.
-func (s *supervisor) relayFileEvents(ctx context.Context, client *guest.Client) error {
+func (s *supervisor) relayFileEvents(ctx context.Context, g *guestos.Guest) error {
 	return watch.Relay{
 		Mounts: func() ([]watch.Mount, <-chan struct{}) {
 			r, changed := s.live.get()
@@ -34,7 +34,7 @@ func (s *supervisor) relayFileEvents(ctx context.Context, client *guest.Client) 
 				}
 			})
 		},
-	}.Run(ctx, client)
+	}.Run(ctx, g)
 }
 
 // unwatched matches the directories that change all the time while the user edits nothing: the

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
@@ -20,10 +21,13 @@ func Machine(r *state.Record, l state.Layout, accelerator qemu.Accelerator, sock
 	accelerator.Arch = vm.Architecture() // older saved states lack it
 	m := qemu.Machine{
 		Name: r.Name, UUID: r.UUID, Accelerator: accelerator, VCPUs: vm.CPUs, MemoryMiB: vm.MemMiB,
-		Boot:     qemu.Boot{Kernel: l.Image(r).Kernel, Initrd: l.Image(r).Initrd, Append: r.Image.Append},
-		Disks:    []qemu.Disk{{Path: l.File(r.Name, state.DiskFile), Format: "qcow2"}},
-		Seed:     l.File(r.Name, state.SeedFile),
-		Channels: []qemu.Channel{{Name: guest.ProgressPort, Socket: filepath.Join(sockets, state.ProgressSocket)}},
+		Boot:  qemu.Boot{Kernel: l.Image(r).Kernel, Initrd: l.Image(r).Initrd, Append: r.Image.Append},
+		Disks: []qemu.Disk{{Path: l.File(r.Name, state.DiskFile), Format: "qcow2"}},
+		Seed:  l.File(r.Name, state.SeedFile),
+		Channels: []qemu.Channel{
+			{Name: guest.ProgressPort, Socket: filepath.Join(sockets, state.ProgressSocket)},
+			{Name: guestos.Port, ID: guestdChannel, Socket: filepath.Join(sockets, state.GuestdSocket)},
+		},
 		Console:  qemu.Console{Log: l.ConsoleLog(r.Name)},
 		Monitors: []string{filepath.Join(sockets, state.SuperviseSocket), filepath.Join(sockets, state.CommandSocket), filepath.Join(sockets, state.StatusSocket)},
 		// QEMU stays to report how the guest ended. The supervisor or the next command quits it.

@@ -31,17 +31,30 @@ func SaveState(ctx context.Context, l state.Layout, monitor *qemu.Monitor, r *st
 	return monitor.SaveShared(ctx, file, ram)
 }
 
-// restoreState loads what saveState wrote.
-func restoreState(ctx context.Context, l state.Layout, monitor *qemu.Monitor, r *state.Record, file *os.File) error {
-	if !r.UsesVirtiofs() {
+// mapsRAM reports whether the machine maps its saved RAM instead of copying it. Such a machine
+// cannot return free pages to the host or use huge pages, so only a throw-away VM does (ADR 138).
+func (s *supervisor) mapsRAM(saved state.Suspension) bool {
+	return saved.Split && s.record.Throwaway.Owned()
+}
+
+// restoreState loads what SaveState wrote.
+func (s *supervisor) restoreState(ctx context.Context, monitor *qemu.Monitor, saved state.Suspension, file *os.File) (err error) {
+	var ram *os.File
+	restore := monitor.RestoreShared
+	switch {
+	case s.record.UsesVirtiofs():
+		ram, err = openRAM(s.layout, s.record.Name)
+	case saved.Split && !s.mapsRAM(saved):
+		restore = monitor.RestoreSplit
+		ram, err = os.Open(s.layout.File(s.record.Name, state.RAMFile))
+	default:
 		return monitor.Restore(ctx, file)
 	}
-	ram, err := openRAM(l, r.Name)
 	if err != nil {
 		return err
 	}
 	defer ram.Close()
-	return monitor.RestoreShared(ctx, file, ram)
+	return restore(ctx, file, ram)
 }
 
 // openRAM opens the shared memory that startMachine gave an instance's QEMU.

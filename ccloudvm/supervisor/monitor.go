@@ -86,6 +86,8 @@ func (s *supervisor) event(e qemu.Event) string {
 		if e.Name == "RESUME" {
 			s.note(func(r *state.Run) { r.Warning = "" })
 			notify(s.resumed)
+		} else if e.Name == "VSERPORT_CHANGE" {
+			notify(s.portChanged)
 		}
 	}
 	return ""

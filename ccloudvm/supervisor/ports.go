@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
@@ -29,11 +30,11 @@ func (s *supervisor) newForwarder(monitor *qemu.Monitor) (*forward.Forwarder, er
 }
 
 // forwardPorts is the service of the forwarder.
-func (s *supervisor) forwardPorts(ctx context.Context, client *guest.Client) error {
+func (s *supervisor) forwardPorts(ctx context.Context, g *guestos.Guest) error {
 	if s.ports == nil {
 		return nil
 	}
-	return s.ports.Serve(ctx, client)
+	return s.ports.Serve(ctx, g)
 }
 
 // controlPorts answers commands about ports until ctx ends. It also follows the record, because an
@@ -57,8 +58,8 @@ func (s *supervisor) controlPorts(ctx context.Context) {
 }
 
 // forwardDocker is the service that relays dockerSocket to the guest's engine, if it has one.
-func (s *supervisor) forwardDocker(ctx context.Context, client *guest.Client) error {
+func (s *supervisor) forwardDocker(ctx context.Context, g *guestos.Guest) error {
 	return forward.Socket(ctx, filepath.Join(s.sockets, state.DockerSocket), func(ctx context.Context) (guest.Stream, error) {
-		return client.DialUnix(ctx, state.DockerInGuest)
+		return g.DialUnix(ctx, state.DockerInGuest)
 	})
 }

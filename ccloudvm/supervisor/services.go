@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"sync"
@@ -9,39 +10,39 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// A service is work that the supervisor does over its SSH connection to the guest.
+// A service is work that the supervisor does in or for the guest.
 //
-// run is called for each connection, and must return when ctx ends. After an error it is called
-// again, with back-off; nil means that it has nothing more to do on this connection. All services
-// share the client, and none may close it.
+// run is called each time the guest has become reachable, and must return when ctx ends. After an
+// error it is called again, with back-off; nil means that it has nothing more to do for now. All
+// services share the guest, and none may close it.
 type service struct {
 	name string
-	run  func(ctx context.Context, client *guest.Client) error
+	run  func(ctx context.Context, g *guestos.Guest) error
+	// postpone is how long it leaves the processor of a throw-away VM to the command. Most of those
+	// VMs are gone by then.
+	postpone time.Duration
 }
 
-// services lists what runs on the connection.
 func (s *supervisor) services() []service {
 	return []service{
-		{"ports", s.forwardPorts},
-		{"docker", s.forwardDocker},
-		{"console", s.offerConsole},
-		{"trim", s.trim},
-		{"file events", s.relayFileEvents},
+		{"file events", s.relayFileEvents, 0},
+		{"docker", s.forwardDocker, 0},
+		{"ports", s.forwardPorts, 500 * time.Millisecond},
+		{"console", s.offerConsole, 30 * time.Second},
+		{"trim", s.trim, 30 * time.Second},
 	}
 }
 
 const (
-	recordPoll   = 100 * time.Millisecond // between checks of the record file
-	connectLimit = 2 * time.Minute        // for one round of connection attempts
-	FirstRetry   = 250 * time.Millisecond
-	lastRetry    = 30 * time.Second
-	stableAfter  = 10 * time.Second // a run this long resets the back-off
+	recordPoll  = 100 * time.Millisecond // between checks of the record file
+	FirstRetry  = 250 * time.Millisecond
+	lastRetry   = 30 * time.Second
+	stableAfter = 10 * time.Second // a run this long resets the back-off
 )
 
 // liveRecord is the instance's record as commands last saved it. The zero value has no record yet.
@@ -88,63 +89,59 @@ func (s *supervisor) followRecord(ctx context.Context) {
 	}
 }
 
-// serveGuest keeps an SSH connection to the guest and runs the services on it until ctx ends.
-//
-// It connects only once the instance is set up. That leaves the guest's CPU to the set-up, and
-// keeps the session out of a layer's RAM snapshot.
+// serveGuest runs the services in each boot of the guest, until ctx ends.
 func (s *supervisor) serveGuest(ctx context.Context, services []service) {
-	for r, changed := s.live.get(); !r.Complete; r, changed = s.live.get() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		}
-	}
 	for ctx.Err() == nil {
-		// A reset leaves the old connection open but dead, and makes the back-off obsolete.
+		// A reset leaves the old connections open but dead, and makes the back-off obsolete.
 		boot, cancel := context.WithCancel(ctx)
+		g := s.guest.Load()
 		var group sync.WaitGroup
 		group.Go(func() {
-			retry(boot, s.log.With("service", "ssh"), func() error { return s.connect(boot, services) })
+			retry(boot, s.log.With("service", "guestd"), func() error { return s.connect(boot, g, services) })
 		})
 		select {
 		case <-ctx.Done():
 		case <-s.reset:
 		}
 		cancel()
+		s.guest.Store(s.newGuest())
+		g.Close()
 		group.Wait()
 	}
 }
 
-// connect runs the services on one connection, and returns why it ended.
-func (s *supervisor) connect(ctx context.Context, services []service) error {
-	r, _ := s.live.get()
-	access, err := s.layout.Access(r)
+// connect runs the services for as long as one session with guestd lasts, and returns why it ended.
+//
+// It waits until the instance is set up. That leaves the guest's processor to the set-up, and keeps
+// the services out of a layer's RAM snapshot.
+func (s *supervisor) connect(ctx context.Context, g *guestos.Guest, services []service) error {
+	for r, changed := s.live.get(); !r.Complete; r, changed = s.live.get() {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+	var link interface{ Wait() error }
+	link, err := g.Guestd(ctx)
+	if errors.Is(err, guestos.ErrNoPython) { // some services need only SSH
+		link, err = g.SSH(ctx)
+	}
 	if err != nil {
 		return err
 	}
-	run, _ := s.layout.Run(r.Name)
-	access.RefusalLimit, access.Booted = guestos.FirstRefusal, run.Booted()
-	limited, cancel := context.WithTimeout(ctx, connectLimit)
-	client, err := guest.Wait(limited, access)
-	cancel()
-	if err != nil {
-		return err
-	}
-	ctx, cancel = context.WithCancel(ctx)
-	defer cancel()
-	s.client.Store(client)
-	context.AfterFunc(ctx, func() { client.Close() })
 	var group sync.WaitGroup
+	defer group.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	for _, svc := range services {
 		group.Go(func() {
-			retry(ctx, s.log.With("service", svc.name), func() error { return svc.run(ctx, client) })
+			if r, _ := s.live.get(); !r.Throwaway.Owned() || wait.Sleep(ctx, svc.postpone) == nil {
+				retry(ctx, s.log.With("service", svc.name), func() error { return svc.run(ctx, g) })
+			}
 		})
 	}
-	err = client.Wait()
-	cancel()
-	group.Wait()
-	return err
+	return link.Wait()
 }
 
 // retry calls f until it returns nil or ctx ends, with exponential back-off. A lasting failure is

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
@@ -24,10 +25,16 @@ func TestServicesFollowTheGuest(t *testing.T) {
 	s.reset = make(chan struct{}, 1)
 	s.live.set(&r)
 
+	require.NoError(t, s.layout.Save(&r))
+	s.guest.Store(s.newGuest())
 	started, fail := make(chan *guest.Client), make(chan error)
-	run := func(ctx context.Context, client *guest.Client) error {
+	run := func(ctx context.Context, g *guestos.Guest) error {
 		if now, _ := s.live.get(); !now.Complete {
 			t.Error("the service runs during the set-up")
+		}
+		client, err := g.SSH(ctx)
+		if err != nil {
+			return err
 		}
 		started <- client
 		select {
@@ -40,7 +47,7 @@ func TestServicesFollowTheGuest(t *testing.T) {
 	var group sync.WaitGroup
 	t.Cleanup(group.Wait)
 	group.Go(func() { s.followRecord(t.Context()) })
-	group.Go(func() { s.serveGuest(t.Context(), []service{{"test", run}}) })
+	group.Go(func() { s.serveGuest(t.Context(), []service{{"test", run, 0}}) })
 
 	complete := r
 	complete.Complete = true

@@ -59,7 +59,7 @@ func (s *supervisor) console(ctx context.Context) {
 		}
 	})
 	group.Go(func() {
-		if waitForLine(ctx, path, finalMessage) && wait.Sleep(ctx, state.Stretch(s.accelerator(), silence)) == nil && !s.accepted() {
+		if waitForLine(ctx, path, finalMessage) && wait.Sleep(ctx, s.notes().Stretch(silence)) == nil && s.notes().Accepted.IsZero() {
 			broken <- "cloud-init ended without running the workload's commands: it did not accept the cloud-config"
 		}
 	})
@@ -70,14 +70,6 @@ func (s *supervisor) console(ctx context.Context) {
 	}
 	cancel()
 	group.Wait()
-}
-
-// accepted reports whether cloud-init reached the workload's commands. They may restart the guest,
-// which is then silent for a while.
-func (s *supervisor) accepted() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.run.Accepted.IsZero()
 }
 
 // waitForLine tells whether a line of the file matches before ctx ends.

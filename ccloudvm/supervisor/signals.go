@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -99,14 +98,10 @@ func (s *supervisor) stopOnSignal(ctx context.Context, p qemu.Process, m *qemu.M
 
 // syncGuest saves the guest's files in case the host does not wait for the whole shutdown.
 func (s *supervisor) syncGuest(ctx context.Context) {
-	client := s.client.Load()
-	if client == nil {
-		return
-	}
-	done := make(chan error, 1) // a frozen guest delays Run until the connection is closed
-	go func() { done <- client.Run(ctx, guest.Command{Argv: []string{"sync"}}) }()
+	done := make(chan error, 1) // a frozen guest delays SSH until the connection is closed
+	go func() { done <- s.guest.Load().Sync(ctx) }()
 	select {
 	case <-done:
-	case <-time.After(state.Stretch(s.accelerator(), time.Second)):
+	case <-time.After(s.notes().Stretch(time.Second)):
 	}
 }

@@ -3,34 +3,24 @@ package supervisor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
-	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
-
-// takeSecrets moves the values out of the environment, which QEMU would inherit.
-func (s *supervisor) takeSecrets() (err error) {
-	for _, secret := range s.record.ActiveSecrets() {
-		secret.Value = strings.TrimSpace(os.Getenv(secret.Name))
-		s.secrets = append(s.secrets, secret)
-		os.Unsetenv(secret.Name)
-	}
-	s.authority, err = s.layout.Authority(s.record)
-	return err
-}
 
 // Run starts an instance's QEMU, or adopts a running one, and watches it until it exits. The
 // hidden command `ccloudvm supervise NAME ID` calls it. When ctx ends, QEMU keeps running.
@@ -46,21 +36,23 @@ func Run(ctx context.Context, layout state.Layout, prober qemu.Prober, name, id 
 		return err
 	}
 	prober.Arch = record.Arch().Name
-	s := &supervisor{layout: layout, record: &record, prober: prober, log: log, run: state.Run{ID: id}}
-	s.resumed, s.reset = make(chan struct{}, 1), make(chan struct{}, 1)
+	s := &supervisor{layout: layout, record: &record, prober: prober, log: log, run: state.Run{ID: id}, adopts: id == ""}
+	s.resumed, s.reset, s.portChanged = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	s.signals = make(chan os.Signal, 1)
 	signal.Notify(s.signals, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGINT)
 	defer signal.Stop(s.signals)
 	s.live.set(&record)
-	if old, err := layout.Run(name); err == nil && id == "" {
-		s.run = old // adopting a QEMU whose supervisor died
+	if old, err := layout.Run(name); err == nil && s.adopts {
+		s.run = old
 	}
 	s.run.FileEvents = map[string]string{}
 	var process qemu.Process
-	if err = s.takeSecrets(); err == nil {
+	if err = s.inheritSecrets(); err == nil {
 		process, err = s.start(ctx)
 	}
-	if err != nil {
+	if s.adopts && errors.Is(err, qemu.ErrNotRunning) {
+		return err
+	} else if err != nil {
 		s.note(func(r *state.Run) { r.Failure = err.Error() })
 		return err
 	}
@@ -75,16 +67,21 @@ type supervisor struct {
 	prober  qemu.Prober
 	log     *slog.Logger
 	sockets string
-	ports   *forward.Forwarder // nil if it could not be started
-	resumed chan struct{}      // signalled when the guest continues after a pause
-	reset   chan struct{}      // signalled when the guest reboots
+	// These are open before QEMU starts, so that a command finds them when it sees the start.
+	forRelay, forSecrets net.Listener
 
-	secrets   []egress.Secret // with their values
-	authority *egress.Authority
+	adopts      bool               // it takes over a QEMU whose supervisor has died
+	qmp         *qemu.Monitor      // nil if QEMU does not answer
+	ports       *forward.Forwarder // nil if it could not be started
+	resumed     chan struct{}      // signalled when the guest continues after a pause
+	reset       chan struct{}      // signalled when the guest reboots
+	portChanged chan struct{}      // signalled when the guest opens or closes guestd's port
+
+	keys atomic.Pointer[keys]
 
 	signals   chan os.Signal
-	signalled atomic.Bool                  // a signal has started the guest's shutdown
-	client    atomic.Pointer[guest.Client] // the latest connection of the services
+	signalled atomic.Bool                   // a signal has started the guest's shutdown
+	guest     atomic.Pointer[guestos.Guest] // of the current boot
 
 	mu  sync.Mutex
 	run state.Run
@@ -104,15 +101,18 @@ func (s *supervisor) note(change func(*state.Run)) {
 func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
+	s.guest.Store(s.newGuest())
 	if s.record.Spec.VM.Egress.Restricted() {
 		group.Go(func() { retry(ctx, s.log.With("service", "egress"), func() error { return s.serveEgress(ctx) }) })
 	}
+	group.Go(func() { s.serve(ctx, s.forSecrets, s.renewSecrets) })
 	how := make(chan string, 1)
 	if m, err := qemu.Dial(ctx, filepath.Join(s.sockets, state.SuperviseSocket)); err != nil {
 		s.log.Error("cannot connect to QEMU's monitor", "err", err)
 		close(how)
 	} else {
 		defer m.Close() // last: the forwarder returns its ports through it
+		s.qmp = m
 		group.Go(func() { how <- s.monitor(ctx, m) })
 		group.Go(func() { s.stopOnSignal(ctx, p, m) })
 		if s.ports, err = s.newForwarder(m); err != nil {
@@ -124,6 +124,7 @@ func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	group.Go(func() { s.reports(ctx) })
 	group.Go(func() { s.keepTime(ctx) })
 	group.Go(func() { s.followRecord(ctx) })
+	group.Go(func() { s.serve(ctx, s.forRelay, s.relay) })
 	group.Go(func() { s.serveGuest(ctx, s.services()) })
 	group.Go(func() { s.serveNetworks(ctx) })
 	if !s.record.Complete {
@@ -145,8 +146,36 @@ func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	return nil
 }
 
-func (s *supervisor) accelerator() qemu.Accelerator {
+// notes returns the state of the run.
+func (s *supervisor) notes() state.Run {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.run.Accelerator
+	return s.run
+}
+
+// listen opens one of the instance's sockets.
+func (s *supervisor) listen(name string) (net.Listener, error) {
+	path := filepath.Join(s.sockets, name)
+	os.Remove(path) // left by a killed supervisor
+	return net.Listen("unix", path)
+}
+
+// serve handles each connection to a listener, until ctx ends.
+func (s *supervisor) serve(ctx context.Context, listener net.Listener, handle func(context.Context, net.Conn) error) {
+	context.AfterFunc(ctx, func() { listener.Close() })
+	var group sync.WaitGroup
+	defer group.Wait()
+	for ctx.Err() == nil {
+		conn, err := listener.Accept()
+		if err != nil {
+			wait.Sleep(ctx, FirstRetry)
+			continue
+		}
+		group.Go(func() {
+			defer conn.Close()
+			if err := handle(ctx, conn); err != nil {
+				s.log.Debug("a request has failed", "socket", listener.Addr(), "err", err)
+			}
+		})
+	}
 }

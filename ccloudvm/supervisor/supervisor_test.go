@@ -37,8 +37,8 @@ func TestSupervisorEndsAGuestWithAnInternalError(t *testing.T) {
 	fake.Await(t, "quit")
 }
 
-// A guest that an earlier release suspended has no VGA device or balloon, and must not get them on
-// resuming. The port of a console session is not saved.
+// A guest that an earlier release suspended has no VGA device, balloon or port for guestd, and must
+// not get them on resuming. The port of a console session is not saved.
 func TestResumeKeepsTheDevicesOfTheSuspension(t *testing.T) {
 	require.QEMU(t)
 	ctx, s := t.Context(), bareSupervisor(t)
@@ -47,7 +47,9 @@ func TestResumeKeepsTheDevicesOfTheSuspension(t *testing.T) {
 	for _, vga := range []bool{false, true} {
 		m, err := Machine(s.record, s.layout, qemu.Accelerator{}, s.sockets)
 		require.NoError(t, err)
-		m.NoVGA, m.FreePages = !vga, vga
+		if m.NoVGA, m.FreePages = !vga, vga; !vga {
+			m.Channels = m.Channels[:1]
+		}
 		first, err := qemu.Start(ctx, qemu.Launch{Machine: m, Dir: s.layout.Dir("vm")})
 		require.NoError(t, err)
 		defer first.Kill()
@@ -65,7 +67,7 @@ func TestResumeKeepsTheDevicesOfTheSuspension(t *testing.T) {
 		require.NoError(t, first.Kill())
 		require.NoError(t, first.Wait(ctx))
 
-		second, err := s.resume(ctx, state.Suspension{VM: s.record.Spec.VM, VGA: vga, FreePages: vga})
+		second, err := s.resume(ctx, state.Suspension{VM: s.record.Spec.VM, VGA: vga, FreePages: vga, Guestd: vga})
 		require.NoError(t, err)
 		require.NoError(t, second.Kill())
 		require.NoError(t, second.Wait(ctx))

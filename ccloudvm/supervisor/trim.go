@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -13,10 +12,10 @@ import (
 const trimEvery = time.Hour
 
 // trim is the service that keeps deleted data out of the disk file.
-func (s *supervisor) trim(ctx context.Context, client *guest.Client) error {
+func (s *supervisor) trim(ctx context.Context, g *guestos.Guest) error {
 	for {
 		limited, cancel := context.WithTimeout(ctx, trimEvery)
-		_, err := guestos.AsRoot(limited, client, "trim.sh", nil)
+		_, err := guestos.AsRoot(limited, g, "trim.sh", nil)
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			s.log.Info("cannot trim the guest's file system", "err", err)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -33,7 +35,7 @@ func TestSupervisorTrimsTheGuest(t *testing.T) {
 	} {
 		g.Write("calls", "")
 		g.Write("bin/findmnt", "#!/bin/sh\ncase $* in *fstab*) echo "+c.fstab+" ;; *) echo "+c.mounted+" ;; esac")
-		require.NoError(t, trim.run(t.Context(), client))
+		require.NoError(t, trim.run(t.Context(), &guestos.Guest{Login: func(context.Context) (*guest.Client, error) { return client, nil }}))
 		if calls, err := os.ReadFile(log); err != nil || string(calls) != c.want {
 			t.Errorf("mounted with %s, and %s in fstab: ran %q, %v", c.mounted, c.fstab, calls, err)
 		}

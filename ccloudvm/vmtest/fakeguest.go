@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -29,7 +30,8 @@ type FakeGuest struct {
 	console  string
 	Listener net.Listener
 	Host     guest.Key
-	Place    *strings.Replacer // puts the paths of a guest into the folder
+	Place    *strings.Replacer        // puts the paths of a guest into the folder
+	stream   atomic.Pointer[[]string] // if set, commands run unchanged with these variables
 }
 
 // RefusedUser is the only user whom a FakeGuest does not accept.
@@ -132,6 +134,15 @@ func (f *FakeGuest) session(channel ssh.Channel, requests <-chan *ssh.Request) {
 		}
 		var line struct{ Text string }
 		ssh.Unmarshal(r.Payload, &line)
+		if env := f.stream.Load(); env != nil {
+			channel.SendRequest("exit-status", false, ssh.Marshal(struct{ Code uint32 }{uint32(runUnchanged(channel, line.Text, *env))}))
+			return
+		}
+		if strings.Contains(line.Text, "platform-python") { // guestd would change this machine
+			io.WriteString(channel, "\036")
+			channel.SendRequest("exit-status", false, ssh.Marshal(struct{ Code uint32 }{127}))
+			return
+		}
 		input, _ := io.ReadAll(channel)
 		cmd := f.Command(line.Text)
 		var out bytes.Buffer

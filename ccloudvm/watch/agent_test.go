@@ -1,10 +1,9 @@
 package watch
 
 import (
-	"os"
-	"os/exec"
 	"testing"
 
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -13,8 +12,7 @@ import (
 func TestAgent(t *testing.T) {
 	require.Root(t) // to clone a mount
 	require.Command(t, "python3")
-	cmd := exec.CommandContext(t.Context(), "python3", "-B", "testdata/agent.py", t.TempDir(), t.TempDir())
-	cmd.Env = append(os.Environ(), "PYTHONPATH=../../templates/ccloudvm")
+	cmd := vmtest.Python(t.Context(), "testdata/agent.py", t.TempDir(), t.TempDir())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

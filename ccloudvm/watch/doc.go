@@ -2,8 +2,9 @@
 // directories. ADR 27 has the design.
 //
 // A [Relay] watches each directory tree with inotify on the host, and runs the agent
-// templates/ccloudvm/watch.py in the guest. The agent pins the watched paths, so that inotify works
-// on them at all, and raises an event for each change with a system call that changes nothing.
+// templates/ccloudvm/guestd/watch.py in the guest. The agent pins the watched paths, so that
+// inotify works on them at all, and raises an event for each change with a system call that changes
+// nothing.
 //
 // # Protocol
 //

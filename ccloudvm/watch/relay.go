@@ -8,13 +8,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/templates"
+	"github.com/ciaocloud/ciao/ccloudvm/guestd"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 )
 
 // A Mount is a writable 9p or virtiofs share.
@@ -49,17 +48,13 @@ type Relay struct {
 }
 
 // Run relays changes until ctx ends or the agent fails. It starts the agent with the first mount.
-func (r Relay) Run(ctx context.Context, client *guest.Client) error {
+func (r Relay) Run(ctx context.Context, g *guestos.Guest) error {
 	for mounts, changed := r.Mounts(); len(mounts) == 0; mounts, changed = r.Mounts() {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
 		}
-	}
-	script, err := templates.Read("ccloudvm/watch.py")
-	if err != nil {
-		return err
 	}
 	input, requests := io.Pipe()
 	answers, output := io.Pipe()
@@ -71,22 +66,18 @@ func (r Relay) Run(ctx context.Context, client *guest.Client) error {
 		defer answers.Close()
 		r.serve(session, a, answers)
 	})
-	var said lastLine
-	err = client.Run(session, guest.Command{Argv: []string{"sudo", "-n", "python3", "-IS", "-c", script, fmt.Sprint(r.MaxOpenFiles)}, Stdin: input, Stdout: output, Stderr: &said})
+	err := g.ServeFileEvents(session, r.MaxOpenFiles, input, output)
 	cancel()
 	requests.Close()
 	output.Close()
 	group.Wait()
-	if _, exited := errors.AsType[*guest.ExitError](err); !exited {
+	if _, failed := errors.AsType[*guestd.Error](err); a.answered.Load() || !failed && !errors.Is(err, guestos.ErrNoPython) {
 		return err
-	}
-	if a.answered.Load() {
-		return fmt.Errorf("%w: %q", err, said.String())
 	}
 	for { // another attempt would fail in the same way
 		mounts, changed := r.Mounts()
 		for _, m := range mounts {
-			r.Report(m.Tag, fmt.Sprintf("off: the guest needs sudo, Python 3 and Linux 5.2 (%q)", said.String()))
+			r.Report(m.Tag, fmt.Sprintf("off: the guest needs sudo, Python 3 and Linux 5.2 (%q)", err))
 		}
 		select {
 		case <-ctx.Done():
@@ -94,20 +85,6 @@ func (r Relay) Run(ctx context.Context, client *guest.Client) error {
 		case <-changed:
 		}
 	}
-}
-
-// lastLine keeps the end of what is written to it.
-type lastLine struct{ tail []byte }
-
-func (l *lastLine) Write(b []byte) (int, error) {
-	l.tail = append(l.tail, b...)
-	l.tail = l.tail[max(0, len(l.tail)-200):]
-	return len(b), nil
-}
-
-func (l *lastLine) String() string {
-	text := strings.TrimSpace(string(l.tail))
-	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
 // agent is the script in the guest. Errors of writing to it are dropped: its end stops the relay.

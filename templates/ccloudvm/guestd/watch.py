@@ -15,10 +15,11 @@ import resource
 import select
 import stat
 import struct
-import sys
 import time
 from contextlib import suppress
 from typing import Dict, List, Optional, Set, Tuple
+
+import worker
 
 SYS_IO_URING_SETUP, SYS_IO_URING_ENTER, SYS_OPEN_TREE = 425, 426, 428
 SYS_FSCONFIG, SYS_FSPICK, FSCONFIG_CMD_RECONFIGURE = 431, 433, 7
@@ -34,7 +35,7 @@ REPORTED = 1 << 32  # ours: the host has reported this change back
 ECHO_SECONDS = 1.0  # how long the host may take to report a change that the guest made
 NOTICE_SECONDS = 0.3  # how long a watcher may take to see that a directory is gone
 LOOKUPS_PER_SECOND = 50000  # how fast a guest may fill its cache
-LOCKS = "/run/ccloudvm-watch"  # unshare.sh waits on these
+LOCKS = "/run/ccloudvm-watch"  # mounts.py waits on these
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -473,9 +474,9 @@ def raise_limits() -> None:
             file.write(str(1 << 19))
 
 
-if __name__ == "__main__":
+def main(max_open_files: int) -> None:
     os.makedirs(LOCKS, exist_ok=True)
-    os.chdir("/")
     raise_limits()
-    _thread.start_new_thread(limit_cache, (int(sys.argv[1]),))
+    worker.request_input()
+    _thread.start_new_thread(limit_cache, (max_open_files,))
     Agent().run()

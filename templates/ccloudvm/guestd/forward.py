@@ -1,7 +1,6 @@
 """The guest's half of ccloudvm's port forwarder: reports listening sockets and relays UDP.
 
-It runs without privileges over SSH, and ends with its standard input. ccloudvm/forward/agent.go
-describes the frames. It needs Python 3.6, and imports little because guests may be emulated.
+It ends with its standard input. ccloudvm/forward/agent.go describes the frames.
 """
 import os
 import select
@@ -10,12 +9,13 @@ import struct
 import sys
 import time
 
-GREETING = b"ccloudvm-forward 1\n"
+import worker
+
 HEADER = struct.Struct("!cIH")  # kind, flow, length of the payload
 LISTENERS, SCAN, DATAGRAM = b"L", b"S", b"D"
 
 SCAN_EVERY = 0.5  # seconds
-HEARTBEAT = 15  # seconds; the write also ends a session that a suspension cut off
+HEARTBEAT = 15  # seconds
 FLOW_IDLE = 120  # seconds
 MAX_FLOWS = 512
 MAX_LISTENERS = 2048
@@ -163,13 +163,11 @@ class Relay:
 
 
 def main() -> None:
-    with open("/proc/self/comm", "w") as name:  # `pkill python3` is not meant for us
-        name.write("ccloudvm-ports")
+    worker.request_input()
     poll = select.poll()
     poll.register(0, select.POLLIN)
     scanner, relay = Scanner(), Relay(poll)
     pending, reported, next_scan, next_report = b"", b"", 0.0, 0.0
-    sys.stdout.buffer.write(GREETING)
     while True:
         now = time.monotonic()
         if now >= next_scan:
@@ -197,7 +195,3 @@ def main() -> None:
                     next_scan = next_report = 0.0
                 elif kind == DATAGRAM:
                     relay.to_server(flow, payload[:18], payload[18:])
-
-
-if __name__ == "__main__":
-    main()

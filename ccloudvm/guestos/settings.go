@@ -1,0 +1,57 @@
+package guestos
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestd"
+	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/templates"
+)
+
+// Proxy has the proxy and the added certificate authorities of a guest. It is the input of
+// proxy.py.
+type Proxy struct {
+	HTTP    string            `json:"http"`
+	HTTPS   string            `json:"https"`
+	No      string            `json:"no"`    // exceptions, including the domains and subnets of its networks
+	Names   string            `json:"names"` // more exceptions: the machine itself and its peers
+	User    string            `json:"user"`
+	Anchors map[string]string `json:"anchors,omitempty"` // the authorities, by file name
+	Mirrors map[string]string `json:"mirrors,omitempty"`
+	Stamp   string            `json:"stamp"` // digest of the fields above
+
+	Setup   bool `json:"setup"`   // cloud-init has yet to write the workload's files
+	Resumed bool `json:"resumed"` // running containers must not be restarted
+}
+
+// Script returns a Python program that applies the settings, for a guest's first boot.
+func (s Proxy) Script() (string, error) {
+	script, err := templates.Read("ccloudvm/proxy.py")
+	if err != nil {
+		return "", err
+	}
+	text, err := json.Marshal(s)
+	return fmt.Sprintf("#!/usr/bin/python3 -IS\n%s\n\napply(%q)\n", script, text), err
+}
+
+// Applied is the outcome of [Guest.ApplySettings]. Hosts, Proxy and Git are the failures of those
+// parts.
+type Applied struct {
+	Hosts, Proxy, Git string
+	Advice            string `json:"-"` // for the user
+}
+
+// ApplySettings updates the guest's own name in /etc/hosts, its proxy, and git's default identity,
+// which is given in the syntax of git-config(1). An empty identity changes nothing.
+func (g *Guest) ApplySettings(ctx context.Context, proxy Proxy, git string) (a Applied, err error) {
+	hosts, err := templates.Read("ccloudvm/hosts.sh")
+	if err != nil {
+		return a, err
+	}
+	var out guest.Tail
+	err = g.do(ctx, guestd.Call{Operation: "settings", Arguments: object{"hosts": hosts, "proxy": proxy, "git": git}, Result: &a, Stdout: &out})
+	return Applied{terminal.Printable(a.Hosts), terminal.Printable(a.Proxy), terminal.Printable(a.Git), out.LastLine()}, err
+}

@@ -1,0 +1,75 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm/egress"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+)
+
+// keys are a sandbox's secrets with their values, which only the supervisor's memory holds (ADR
+// 131).
+type keys struct {
+	secrets   []egress.Secret
+	authority *egress.Authority
+	current   context.Context // ends when newer keys replace these
+	replace   context.CancelFunc
+}
+
+func (s *supervisor) setSecrets(r *state.Record, value func(name string) string) (err error) {
+	k := &keys{}
+	k.current, k.replace = context.WithCancel(context.Background())
+	for _, secret := range r.ActiveSecrets() {
+		secret.Value = strings.TrimSpace(value(secret.Name))
+		k.secrets = append(k.secrets, secret)
+	}
+	if k.authority, err = s.layout.Authority(r); err != nil {
+		return err
+	}
+	if old := s.keys.Swap(k); old != nil {
+		old.replace()
+	}
+	return nil
+}
+
+// inheritSecrets moves the values out of the environment, which QEMU would inherit.
+func (s *supervisor) inheritSecrets() error {
+	return s.setSecrets(s.record, func(name string) string {
+		defer os.Unsetenv(name)
+		return os.Getenv(name)
+	})
+}
+
+// renewSecrets is the other end of [SendSecrets].
+func (s *supervisor) renewSecrets(_ context.Context, conn net.Conn) error {
+	var values map[string]string
+	r, err := s.layout.Load(s.record.Name)
+	if err := errors.Join(err, conn.SetDeadline(time.Now().Add(state.QuitLimit)), json.NewDecoder(conn).Decode(&values)); err != nil {
+		return err
+	}
+	if err := s.setSecrets(r, func(name string) string { return values[name] }); err != nil {
+		return err
+	}
+	return json.NewEncoder(conn).Encode(true)
+}
+
+// SendSecrets gives a running supervisor the values of its saved record's secrets.
+func SendSecrets(ctx context.Context, l state.Layout, r *state.Record, value func(name string) string) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", l.Socket(r.Name, state.SecretsSocket))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	values := map[string]string{}
+	for _, secret := range r.ActiveSecrets() {
+		values[secret.Name] = value(secret.Name)
+	}
+	return cmp.Or(conn.SetDeadline(time.Now().Add(state.QuitLimit)), json.NewEncoder(conn).Encode(values), json.NewDecoder(conn).Decode(new(bool)))
+}

@@ -1,0 +1,60 @@
+"""Removes what identified the original from a guest whose disk is a copy.
+
+It runs once, as root: from cloud-init in a copy that boots, and from guestd in one that resumes.
+"""
+import os
+import sys
+from contextlib import suppress
+
+SECRETS = """/var/lib/systemd/credential.secret /var/lib/NetworkManager/secret_key
+    /etc/docker/key.json /var/lib/docker/engine-id""".split()
+IDENTITY_MODULES = "ssh set_hostname seed_random write_files scripts_per_instance".split()
+
+
+def replace_ids(machine_id: str) -> None:
+    for path in "/etc/machine-id", "/var/lib/dbus/machine-id":
+        with suppress(FileNotFoundError), open(path, "r+b", 0) as file:
+            file.write(machine_id.encode() + b"\n")
+    for path in SECRETS:
+        with suppress(FileNotFoundError):
+            os.unlink(path)
+    with suppress(FileNotFoundError), open("/var/lib/systemd/random-seed", "wb", 0) as file:
+        os.fchmod(file.fileno(), 0o600)
+        file.write(os.urandom(512))
+
+
+def forget_shares() -> None:
+    """Drops the original's shares. ccloudvm mounts the copy's."""
+    def others(path: str) -> "tuple[list[bytes], bool]":
+        with open(path, "rb") as file:
+            lines = file.readlines()
+        kept = [line for line in lines if line.split()[2:3] not in ([b"9p"], [b"virtiofs"])]
+        return kept, kept != lines
+
+    if others("/proc/mounts")[1]:
+        os.system("umount -a -t 9p,virtiofs 2> /dev/null")
+    with suppress(FileNotFoundError):
+        kept, changed = others("/etc/fstab")
+        if changed:
+            with open("/etc/fstab.ccloudvm", "wb") as new:
+                new.writelines(kept)
+            os.replace(new.name, "/etc/fstab")
+
+
+def skip_modules() -> None:
+    """cloud-init takes a copy for a new instance. Its modules would run again, without the
+    workload's settings, and undo them: mounts, locale, password logins."""
+    import glob
+
+    for path in glob.glob("/var/lib/cloud/instances/*/sem/config_*"):
+        name = os.path.basename(path)
+        if name[len("config_"):] not in IDENTITY_MODULES:
+            open("/var/lib/cloud/instance/sem/" + name, "a").close()
+
+
+if __name__ == "__main__":
+    replace_ids(sys.argv[1])
+    if not any(os.path.isdir(top + "/log/journal/" + sys.argv[1]) for top in ("/var", "/run")):
+        os.system("systemctl --no-block restart systemd-journald")
+    forget_shares()
+    skip_modules()
