@@ -30,6 +30,12 @@ grep '^\(Sig[BI]\|Cap\|NoNew\|Seccomp\)' /proc/self/status
 ls /proc/self/fd; stat -Lc '%F %U' /dev/stdin /dev/stdout /dev/stderr
 [ $(ps -o sid= $$) = $$ ] && echo leader; systemctl --user is-system-running > /dev/null; echo $?`
 
+// keyring describes the session keyring (KEYCTL_DESCRIBE).
+const keyring = `import ctypes, os
+text = ctypes.create_string_buffer(99)
+ctypes.CDLL(None).syscall(250 if os.uname().machine == "x86_64" else 219, 6, -3, text, 99)
+print(text.value)`
+
 // TestDevelopmentVMGuestd runs the same commands through guestd and through SSH, while the settings
 // of logins change.
 func TestDevelopmentVMGuestd(t *testing.T) {
@@ -78,6 +84,7 @@ func TestDevelopmentVMGuestd(t *testing.T) {
 		shell("kill -TERM $$"),
 		shell("yes | head -1"),
 		shell("{ sleep 1; echo late; } &"),
+		{Argv: []string{"python3", "-c", keyring}},
 		{Argv: []string{"absent"}},
 		{Argv: []string{"true"}, Dir: "/absent"},
 	} {

@@ -73,11 +73,8 @@ func openOutput(word string) (o output, err error) {
 	} else if !placed || strings.HasSuffix(target, "/") {
 		target += path.Base(source)
 	}
-	o.source, o.target = source, filepath.Clean(target)
-	base := "."
-	if !filepath.IsLocal(o.target) || strings.HasPrefix(o.target, "~/") {
-		base, o.target = filepath.Split(absolute(o.target))
-	}
+	base, target := splitTarget(target)
+	o.source, o.target = source, target
 	// The top of a checkout has .git, whose hooks the host runs.
 	if word == "" || word[0] == ':' || o.target == "." || o.target == "" || !placed && path.Base(source) == ".." {
 		return o, terminal.Usage("--output %s: name a file or a directory of its own, such as reports or /tmp/report.xml:out.xml", terminal.Quote(word))
@@ -86,6 +83,15 @@ func openOutput(word string) (o output, err error) {
 		return o, terminal.Usage("--output %s: %v; create that directory", terminal.Quote(word), err)
 	}
 	return o, nil
+}
+
+// splitTarget divides a path of the host into a directory that no guest can have changed yet, and
+// the rest.
+func splitTarget(path string) (base, rest string) {
+	if path = filepath.Clean(path); !filepath.IsLocal(path) || strings.HasPrefix(path, "~/") {
+		return filepath.Split(absolute(path))
+	}
+	return ".", path
 }
 
 // outputLimit bounds the copying of outputs.

@@ -3,7 +3,11 @@ package cli
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -34,19 +38,38 @@ func resultOf(err error) result {
 	return r
 }
 
-// openResult empties the file of --result, before a guest can replace its path with a link. record
-// writes the outcome of the run.
+// openResult removes an earlier file of --result. record writes the outcome of the run. By then, a
+// guest may have removed or replaced the path through a mount.
 func openResult(path string) (record func(error) error, err error) {
 	if path == "" {
 		return func(error) error { return nil }, nil
 	}
-	file, err := os.Create(absolute(path))
-	if err != nil {
-		return nil, terminal.Usage("--result: %v; name a file in an existing directory", err)
+	create := func() (*os.File, error) { return os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0) }
+	if isStream := strings.HasPrefix(path, "/dev/") && !strings.HasPrefix(path, "/dev/shm/") || strings.HasPrefix(path, "/proc/"); !isStream {
+		base, name := splitTarget(path)
+		root, err := os.OpenRoot(base)
+		if err == nil {
+			if info, absent := root.Lstat(name); absent == nil && info.IsDir() {
+				err = fmt.Errorf("%s is a directory", path)
+			} else if err = root.Remove(name); errors.Is(err, fs.ErrNotExist) {
+				err = nil
+			}
+		}
+		if err != nil {
+			return nil, terminal.Usage("--result: %v; name a file in an existing directory", err)
+		}
+		create = func() (*os.File, error) {
+			defer root.Close()
+			_, _ = root.MkdirAll(filepath.Dir(name), 0o777), root.Remove(name) // OpenFile fails too
+			return root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+		}
 	}
 	return func(outcome error) error {
-		_ = file.Truncate(0) // a guest may have written to it; this fails for a pipe
-		if err := errors.Join(json.NewEncoder(file).Encode(resultOf(outcome)), file.Close()); err != nil {
+		file, err := create()
+		if err == nil {
+			err = errors.Join(json.NewEncoder(file).Encode(resultOf(outcome)), file.Close())
+		}
+		if err != nil {
 			return ccloudvm.HostError("cannot write the result", err)
 		}
 		return nil

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"bufio"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -174,4 +176,33 @@ func TestProgressOnlyIfSlowOrFailed(t *testing.T) {
 			t.Errorf("%s: %q", name, text)
 		}
 	}
+}
+
+func TestResultFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const success = `{"exit_code":0,"cause":"command"}` + "\n"
+	expect := func(name, want string) {
+		t.Helper()
+		if text, err := os.ReadFile(name); string(text) != want {
+			t.Errorf("%s has %q, %v", name, text, err)
+		}
+	}
+	log, err := os.Create("log")
+	require.NoError(t, err)
+	defer log.Close()
+	log.WriteString("output\n")
+	record, err := openResult(fmt.Sprint("/dev/fd/", log.Fd()))
+	require.NoError(t, err)
+	require.NoError(t, record(nil))
+	expect("log", "output\n"+success)
+
+	for _, inGuest := range []string{"rm -rf build", "ln -s ../log build/result"} {
+		require.NoError(t, errors.Join(os.MkdirAll("build", 0o755), os.WriteFile("build/result", []byte("stale"), 0o644)))
+		record, err := openResult("build/result")
+		require.NoError(t, err)
+		expect("build/result", "")
+		require.NoError(t, errors.Join(exec.Command("sh", "-c", inGuest).Run(), record(nil)))
+		expect("build/result", success)
+	}
+	expect("log", "output\n"+success)
 }

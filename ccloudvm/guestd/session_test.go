@@ -167,6 +167,15 @@ func TestOnlyAJobIgnoresItsChildren(t *testing.T) {
 	}
 }
 
+func TestJobKeepsTheOutputOfItsFilter(t *testing.T) {
+	var out bytes.Buffer
+	c := shell("job", `exec bash -c 'exec > >(sleep 0.05; cat); echo failed'`)
+	c.Stdout = &out
+	if err := newPort(t).connect(t).Do(t.Context(), c); err != nil || out.String() != "failed\n" {
+		t.Errorf("%q, %v", &out, err)
+	}
+}
+
 func TestGrace(t *testing.T) {
 	s := relayed(t, newPort(t).connect(t))
 	for script, tt := range map[string]struct {

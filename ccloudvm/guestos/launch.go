@@ -20,8 +20,11 @@ import (
 // Port is the name of the virtio-serial port that guestd serves.
 const Port = "org.ciao.guestd"
 
-// ErrNoPython means that guestd cannot run in a guest.
-var ErrNoPython = errors.New("the guest has no python3; install it")
+// ErrUnavailable means that guestd cannot run in a guest, although logins work.
+var ErrUnavailable = errors.New("guestd cannot start")
+
+// ErrNoPython is the usual cause of [ErrUnavailable].
+var ErrNoPython = fmt.Errorf("%w: the guest has no python3; install it", ErrUnavailable)
 
 // program returns guestd as one Python program, and a digest of its source.
 func program() (text, version string, err error) {
@@ -42,10 +45,18 @@ func Version() (string, error) {
 	return version, err
 }
 
-// start runs Python with its arguments. RHEL 8 has only the second interpreter.
-const start = `python=$(command -v python3 || command -v /usr/libexec/platform-python) || exit 127
-[ "$0" = root ] || sudo -n true 2> /dev/null || exec "$python" "$@" user
-exec sudo -n "$python" "$@" root`
+// findPython prefers the distribution's interpreter to one on the user's PATH, such as a shim of
+// mise. RHEL 8 has only the second.
+const findPython = `for python in /usr/bin/python3 /usr/libexec/platform-python $(command -v python3); do [ ! -x "$python" ] || break; done
+[ -x "$python" ] || exit 97
+`
+
+// noPython is the exit status of findPython.
+const noPython = 97
+
+// start runs Python with its arguments.
+const start = findPython + `[ "$0" = root ] || sudo -n true 2> /dev/null || exec "$python" "$@" user "$HOME"
+exec sudo -n "$python" "$@" root "$HOME"`
 
 // launch runs guestd. It reads its source from the input, which keeps that out of `ps`. It also
 // reads up to 4 KiB too much, which is part of the zeros before a greeting.
@@ -65,10 +76,10 @@ func launch(ctx context.Context, r Runner, port string, input io.Reader, output 
 		Stdin: io.MultiReader(strings.NewReader(text), input), Stdout: output, Stderr: &said,
 	})
 	switch exit, failed := errors.AsType[*guest.ExitError](err); {
-	case failed && exit.Code == 127:
+	case failed && exit.Code == noPython:
 		return ErrNoPython
 	case failed:
-		return fmt.Errorf("guestd has exited: %s", cmp.Or(said.LastLine(), exit.Error()))
+		return fmt.Errorf("%w: %s", ErrUnavailable, cmp.Or(said.LastLine(), exit.Error()))
 	}
 	return err
 }
@@ -89,7 +100,7 @@ func Private(ctx context.Context, r Runner) (*guestd.Session, error) {
 	go func() {
 		err := launch(running, r, "", input, output)
 		failed(cmp.Or(err, errors.New("guestd has exited")))
-		output.CloseWithError(err)
+		output.Close()
 	}()
 	s, err := guestd.Connect(greeting, pipes{fromGuest, toGuest, stop}, false)
 	if err != nil {

@@ -2,8 +2,10 @@ package guestos
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
@@ -72,10 +74,18 @@ func (g *Guest) SetBinds(ctx context.Context, user string, binds []state.Bind) e
 	return nil
 }
 
-// Bound reports whether all of these bind mounts are in place.
-func (g *Guest) Bound(ctx context.Context, binds []state.Bind) (bound bool, err error) {
-	err = g.call(ctx, "bound", object{"binds": list(binds)}, &bound)
-	return bound, err
+// Bound reports whether all of these bind mounts are in place. It precedes the user's commands, so
+// it does not wait for guestd to start.
+func (g *Guest) Bound(ctx context.Context, binds []state.Bind) (bool, error) {
+	check := []string{"sh", "-c", `while [ $# -gt 0 ]; do [ "$1" -ef "$2" ] || exit; shift 2; done`, "sh"}
+	for _, b := range binds {
+		check = append(check, b.From, b.To)
+	}
+	err := g.Run(ctx, guest.Command{Argv: check})
+	if errors.As(err, new(*guest.ExitError)) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // list keeps a nil slice from becoming JSON's null.

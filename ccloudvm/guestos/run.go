@@ -59,7 +59,7 @@ func (g *Guest) run(ctx context.Context, cmd guest.Command, call guestd.Call) er
 		call.Stdin, call.Stdout, call.Stderr = cmd.Stdin, stdout, stderr
 		return g.asUser(ctx, call)
 	})
-	if refusal(err) != "" || errors.Is(err, ErrNoPython) { // the command has not started
+	if refusal(err) != "" || errors.Is(err, ErrUnavailable) { // the command has not started
 		return g.overSSH(ctx, cmd)
 	}
 	return err

@@ -33,7 +33,7 @@ func (g *Guest) Wake(ctx context.Context, id Identity) error {
 // argument is the machine-id.
 func IdentityScript() (string, error) {
 	text, err := templates.Read("ccloudvm/identity.py")
-	return "exec " + guest.Quote("python3", "-IS", "-c", text) + ` "$1"`, err
+	return findPython + `exec "$python" -IS -c ` + guest.Quote(text) + ` "$1"`, err
 }
 
 // Settle writes the guest's page cache to its disk, and waits up to limit for the guest to be idle.

@@ -104,7 +104,7 @@ func (m *Manager) share(ctx context.Context, g *guestos.Guest, r *state.Record, 
 func mount(ctx context.Context, g *guestos.Guest, r *state.Record, shares []ccloudvm.Share, report Report) error {
 	mounted, _ := templateMounts(shares)
 	tags, err := g.Mount(ctx, mounted)
-	if errors.Is(err, guestos.ErrNoPython) && r.Complete {
+	if errors.Is(err, guestos.ErrUnavailable) && r.Complete {
 		report.say(Message, "warning: %s has only the mounts in its /etc/fstab: %v", r.Name, err)
 	} else if err != nil {
 		return ccloudvm.GuestError(err, "cannot mount a host directory in the guest: %v", err)

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -116,6 +117,20 @@ func TestUpStopsTheCommandOfAKilledUp(t *testing.T) {
 	require.NoError(t, err)
 	s.says(s.run("flock -n lock true"), "<nil>")
 	<-first
+}
+
+func TestUpStopsTheCommandOfAnUpThatLostItsHost(t *testing.T) {
+	s := newShell(t)
+	output, closed := io.Pipe()
+	go func() {
+		for lines := bufio.NewScanner(output); lines.Scan() && lines.Text() != "begun"; {
+		}
+		output.Close()
+	}()
+	if s.vm("flock lock sh -c 'while :; do echo begun; sleep 0.01; done'").run(t.Context(), nil, s.options(closed)) == nil {
+		t.Error("up has succeeded without its output")
+	}
+	s.says(s.run("flock -n lock true"), "<nil>")
 }
 
 func TestLostGuestOnlyMountIsNoticedFirst(t *testing.T) {

@@ -129,7 +129,7 @@ func (l Launch) command(args []string) (*exec.Cmd, *os.File, error) {
 	if err := os.WriteFile(filepath.Join(l.Dir, commandFile), []byte(line), 0o600); err != nil {
 		return nil, nil, err
 	}
-	stderr, err := os.OpenFile(filepath.Join(l.Dir, stderrFile), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	stderr, err := os.OpenFile(filepath.Join(l.Dir, stderrFile), os.O_CREATE|os.O_TRUNC|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -177,6 +177,14 @@ func (l Launch) awaitMonitor(ctx context.Context, reaped <-chan struct{}) error 
 			return fmt.Errorf("QEMU did not respond on %s within %v: %w", l.Machine.Monitors[0], limit, timedOut(ctx, err))
 		case <-tick.C:
 		}
+	}
+}
+
+// LimitStderr empties the file with QEMU's messages if it has grown beyond 1 MiB. A guest can cause
+// any number of them; see [Machine.RAMFile].
+func LimitStderr(dir string) {
+	if info, err := os.Stat(filepath.Join(dir, stderrFile)); err == nil && info.Size() > 1<<20 {
+		_ = os.Truncate(filepath.Join(dir, stderrFile), 0) // the next call tries again
 	}
 }
 

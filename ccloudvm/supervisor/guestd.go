@@ -106,6 +106,7 @@ func (s *supervisor) greet(ctx context.Context) (*guestd.Session, error) {
 		stop()
 		return nil, err
 	}
+	s.onPort.Store(session)
 	go func() {
 		defer stop()
 		_ = session.Wait() // its users report the cause
@@ -115,13 +116,16 @@ func (s *supervisor) greet(ctx context.Context) (*guestd.Session, error) {
 
 // relay lets a command share the session with guestd.
 func (s *supervisor) relay(ctx context.Context, client net.Conn) error {
-	return guestd.Relay(ctx, client, func(ctx context.Context, wait bool) (*guestd.Session, error) {
+	return guestd.Relay(ctx, client, func(ctx context.Context, wait bool) (session *guestd.Session, err error) {
 		g := s.guest.Load()
-		if session, connected := g.Connected(); connected {
-			return session, nil
-		} else if !wait {
-			return nil, errors.New("guestd is not connected")
+		session, connected := g.Connected()
+		if !connected && wait {
+			session, err = g.Guestd(ctx)
 		}
-		return g.Guestd(ctx)
+		// One that does not serve the port lacked sudo, which the user may have repaired since.
+		if err == nil && (session == nil || s.notes().Guestd && session != s.onPort.Load()) {
+			err = errors.New("no guestd serves the port")
+		}
+		return session, err
 	})
 }

@@ -27,6 +27,7 @@ func (s *supervisor) monitor(ctx context.Context, m *qemu.Monitor) string {
 				s.end(ctx, m)
 			}
 			s.checkVirtiofsd(ctx, m)
+			qemu.LimitStderr(s.layout.Dir(s.record.Name))
 			again.Reset(vouchEvery)
 		case <-ctx.Done():
 			return how

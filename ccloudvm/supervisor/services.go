@@ -124,7 +124,7 @@ func (s *supervisor) connect(ctx context.Context, g *guestos.Guest, services []s
 	}
 	var link interface{ Wait() error }
 	link, err := g.Guestd(ctx)
-	if errors.Is(err, guestos.ErrNoPython) { // some services need only SSH
+	if errors.Is(err, guestos.ErrUnavailable) { // some services need only SSH
 		link, err = g.SSH(ctx)
 	}
 	if err != nil {

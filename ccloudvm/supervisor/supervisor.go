@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
+	"github.com/ciaocloud/ciao/ccloudvm/guestd"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -80,8 +81,9 @@ type supervisor struct {
 	keys atomic.Pointer[keys]
 
 	signals   chan os.Signal
-	signalled atomic.Bool                   // a signal has started the guest's shutdown
-	guest     atomic.Pointer[guestos.Guest] // of the current boot
+	signalled atomic.Bool                    // a signal has started the guest's shutdown
+	guest     atomic.Pointer[guestos.Guest]  // of the current boot
+	onPort    atomic.Pointer[guestd.Session] // the latest session on guestd's port
 
 	mu  sync.Mutex
 	run state.Run

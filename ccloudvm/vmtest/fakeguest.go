@@ -140,7 +140,7 @@ func (f *FakeGuest) session(channel ssh.Channel, requests <-chan *ssh.Request) {
 		}
 		if strings.Contains(line.Text, "platform-python") { // guestd would change this machine
 			io.WriteString(channel, "\036")
-			channel.SendRequest("exit-status", false, ssh.Marshal(struct{ Code uint32 }{127}))
+			channel.SendRequest("exit-status", false, ssh.Marshal(struct{ Code uint32 }{97}))
 			return
 		}
 		input, _ := io.ReadAll(channel)

@@ -71,7 +71,7 @@ func (r Relay) Run(ctx context.Context, g *guestos.Guest) error {
 	requests.Close()
 	output.Close()
 	group.Wait()
-	if _, failed := errors.AsType[*guestd.Error](err); a.answered.Load() || !failed && !errors.Is(err, guestos.ErrNoPython) {
+	if _, failed := errors.AsType[*guestd.Error](err); a.answered.Load() || !failed && !errors.Is(err, guestos.ErrUnavailable) {
 		return err
 	}
 	for { // another attempt would fail in the same way

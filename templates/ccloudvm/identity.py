@@ -52,9 +52,14 @@ def skip_modules() -> None:
             open("/var/lib/cloud/instance/sem/" + name, "a").close()
 
 
-if __name__ == "__main__":
-    replace_ids(sys.argv[1])
-    if not any(os.path.isdir(top + "/log/journal/" + sys.argv[1]) for top in ("/var", "/run")):
+def restart_journal(machine_id: str) -> None:
+    if not any(os.path.isdir(top + "/log/journal/" + machine_id) for top in ("/var", "/run")):
         os.system("systemctl --no-block restart systemd-journald")
-    forget_shares()
-    skip_modules()
+
+
+if __name__ == "__main__":
+    for step in skip_modules, forget_shares, lambda: replace_ids(sys.argv[1]), lambda: restart_journal(sys.argv[1]):
+        try:
+            step()
+        except OSError as error:  # a full disk must not prevent the other steps
+            print(error, file=sys.stderr)

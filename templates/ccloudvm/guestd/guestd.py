@@ -35,7 +35,6 @@ OPERATIONS: Dict[str, Callable[..., object]] = {
     "mount": mounts.mount,
     "unmount": mounts.unmount,
     "binds": mounts.set_binds,
-    "bound": mounts.bound,
     "busy": mounts.busy,
     "ports": forward.main,
     "watch": watch.main,
@@ -82,6 +81,7 @@ def detach(port: str) -> int:
         os.close(notify)
         os._exit(0 if os.read(opened, 1) else 1)
     os.setsid()
+    login.join_keyring()
     link = open_port(port)
     null = os.open(os.devnull, os.O_RDWR)
     for fd in 0, 1, 2:
@@ -92,10 +92,11 @@ def detach(port: str) -> int:
     return link
 
 
-def main(version: str, port: str, user: str) -> None:
+def main(version: str, port: str, user: str, home: str) -> None:
     """Serves the named port, or else standard input and output."""
     rename(b"ccloudvm-guestd")
     login.privileged = user == "root"
+    login.SOURCES += [home + "/" + name for name in login.HOME_SOURCES]
     os.chdir("/")
     os.umask(0o022)
     with suppress(OSError):

@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Dict, Iterator, List
 
 import files
+import watch
 import worker
 from worker import Failure
 
@@ -21,8 +22,10 @@ ENVIRONMENT = "/etc/environment"
 SOURCES = """/etc/passwd /etc/group /etc/environment /etc/default/locale /etc/locale.conf
     /etc/login.defs /etc/security/pam_env.conf /etc/security/limits.conf /etc/security/group.conf
     /etc/pam.d /etc/pam.d/sshd /etc/pam.d/common-session /etc/ssh/sshd_config""".split()
+HOME_SOURCES = ".bashrc .zshenv .config/fish/config.fish .pam_environment .ssh/environment".split()
 SOURCE_DIRECTORIES = ["/etc/security/limits.d", "/etc/ssh/sshd_config.d"]
 LIMITS = 16  # RLIM_NLIMITS
+KEYCTL_JOIN_SESSION_KEYRING, KEYCTL_LINK, SESSION_KEYRING, USER_KEYRING = 1, 8, -3, -4
 PLAIN_ASSIGNMENT = re.compile(r"""(\w+)=(["'])([^#\\"']*)\2""")
 
 privileged = True  # false if the guest has no working sudo, so guestd is itself part of a login
@@ -88,6 +91,14 @@ def following_values() -> Iterator[None]:
         files.replace(SAVED, json.dumps(dict(login, stamp=after, variables=dict(variables, **now))))
 
 
+def join_keyring() -> None:
+    """Starts a session keyring as pam_keyinit does. The one of guestd's own login is revoked."""
+    keyctl = 250 if os.uname().machine == "x86_64" else 219
+    with suppress(OSError):
+        watch.syscall(keyctl, KEYCTL_JOIN_SESSION_KEYRING, 0)
+        watch.syscall(keyctl, KEYCTL_LINK, USER_KEYRING, SESSION_KEYRING)
+
+
 def enter() -> Dict[str, str]:
     """Gives this process the credentials of the user's login, and returns its variables."""
     if not privileged:
@@ -105,6 +116,7 @@ def enter() -> Dict[str, str]:
     os.setgroups(login["groups"])
     os.setgid(login["gid"])
     os.setuid(login["uid"])
+    join_keyring()
     return dict(login["variables"])
 
 

@@ -23,13 +23,15 @@ NUMBER = struct.Struct("!I")
 TRAILER = b"\n"
 MAX_PAYLOAD = 32 << 10
 WINDOW = 512 << 10
+# After a job's exit, its children get this long and this much to finish, as in `exec > >(tee log)`.
+DRAIN_SECONDS, DRAIN_BYTES = 1.0, 1 << 20
 OPEN, INPUT, END_OF_INPUT, SIGNAL, CLOSE = b"O", b"I", b"Z", b"K", b"X"
 OUTPUT, ERRORS, REPLY, EXIT = b"1", b"2", b"R", b"E"
 CREDIT, PING = b"C", b"P"
 
 
 class Call:
-    def __init__(self, pid: int, stdin: int, outputs: Dict[int, bytes], lingers: bool) -> None:
+    def __init__(self, pid: int, stdin: int, outputs: Dict[int, bytes], operation: str) -> None:
         self.pid = pid
         self.stdin: Optional[int] = stdin
         self.pending = bytearray()  # input that the worker has not taken yet
@@ -37,10 +39,12 @@ class Call:
         self.taken = 0  # bytes of input for which the host has no credit yet
         self.outputs = outputs  # the kind of frame for each open pipe
         self.credit = WINDOW
-        self.lingers = lingers  # it ends when the pipes are closed, not when the worker exits
+        self.lingers = operation == "exec"  # it ends with its pipes, not with its worker
+        self.patience = DRAIN_SECONDS if operation == "job" else 0.0
+        self.deadline: Optional[float] = None  # for the output of an exited worker's children
         self.signalled = False
         self.status: Optional[int] = None
-        self.left: Dict[int, int] = {}  # bytes in each pipe when the worker exited
+        self.left: Dict[int, int] = {}  # bytes that are still read from each pipe after that
 
     def descriptors(self) -> List[int]:
         return [*self.outputs] + ([] if self.stdin is None else [self.stdin])
@@ -62,10 +66,22 @@ class Call:
 
     def exited(self, status: int) -> None:
         self.status = status
-        for fd in [] if self.lingers else [*self.outputs]:
-            self.left[fd], = struct.unpack("i", fcntl.ioctl(fd, termios.FIONREAD, bytes(4)))
+        if not self.lingers:
+            self.deadline = time.monotonic() + self.patience
+            self.limit_output(DRAIN_BYTES)
+
+    def limit_output(self, extra: int) -> None:
+        """Limits the rest of each output to what its pipe holds now, plus extra bytes."""
+        for fd in [*self.outputs]:
+            held, = struct.unpack("i", fcntl.ioctl(fd, termios.FIONREAD, bytes(4)))
+            self.left[fd] = min(held + extra, self.left.get(fd, held + extra))
             if not self.left[fd]:
                 self.close_output(fd)
+
+    def grant(self, credit: int) -> None:
+        if self.deadline and not self.credit:  # the delay was the host's
+            self.deadline = time.monotonic() + self.patience
+        self.credit += credit
 
     def read(self, fd: int) -> bytes:
         data = os.read(fd, min(4 * MAX_PAYLOAD, self.credit, self.left.get(fd, WINDOW)))
@@ -106,7 +122,7 @@ class Server:
             return
         os.set_blocking(stdin, False)
         kinds = dict(zip(outputs, (OUTPUT, ERRORS, REPLY)))
-        self.calls[number] = Call(pid, stdin, kinds, lingers=name == "exec")
+        self.calls[number] = Call(pid, stdin, kinds, name)
 
     def close(self, number: int) -> None:
         """Forgets a call. Its processes continue, as they do when an SSH client disconnects."""
@@ -126,7 +142,7 @@ class Server:
         elif kind == END_OF_INPUT:
             call.ended = True
         elif kind == CREDIT:
-            call.credit += NUMBER.unpack(payload)[0]
+            call.grant(NUMBER.unpack(payload)[0])
         elif kind == SIGNAL and (call.status is None or call.signalled):
             # A shell dies at once, while its children may have a report to write.
             call.signalled = call.lingers = True
@@ -178,6 +194,9 @@ class Server:
         if call.taken >= WINDOW // 4:
             self.send(CREDIT, number, NUMBER.pack(call.taken))
             call.taken = 0
+        if call.deadline and call.credit and time.monotonic() >= call.deadline:
+            call.deadline = None
+            call.limit_output(0)
         for fd, kind in [*call.outputs.items()]:
             data = call.read(fd) if fd in ready and call.credit else b""
             for at in range(0, len(data), MAX_PAYLOAD):
@@ -201,7 +220,8 @@ class Server:
         poll = select.poll()
         for fd, mask in events.items():
             poll.register(fd, mask)
-        return dict(poll.poll(pause * 1000 or None))
+        draining = any(call.deadline for call in self.calls.values())
+        return dict(poll.poll(pause * 1000 or (50 if draining else None)))
 
     def serve(self, source: int, sink: int) -> None:
         """Serves a port, or a pair of pipes until they are closed."""

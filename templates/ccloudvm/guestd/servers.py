@@ -7,6 +7,7 @@ import glob
 import os
 import subprocess
 import time
+from contextlib import suppress
 from typing import Any, Dict, List
 
 import containers
@@ -24,7 +25,8 @@ SHOW_EVERY = 15  # seconds
 
 
 def say(text: str) -> None:
-    files.write_all(2, text)
+    with suppress(OSError):  # without its host, up must remain for the next one to stop
+        files.write_all(2, text)
 
 
 def enter(shell: Dict[str, Any]) -> None:

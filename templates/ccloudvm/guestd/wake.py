@@ -19,11 +19,17 @@ from worker import Failure
 RNDRESEEDCRNG = 0x5207  # random(4)
 CLOUD = "/var/lib/cloud/"
 CGROUPS = "/sys/fs/cgroup/"
+SSHD_PID = "/run/sshd.pid"
+REREADS_KEYS = files.RUN + "/sshd-rereads-keys"  # for each connection, as OpenSSH does before 9.8
 LEASE_SECONDS, YIELD_SECONDS = 60, 2
 
 
 def settle(seconds: float) -> None:
     """Waits until the guest is idle. Every copy of a snapshot would repeat unfinished work."""
+    with suppress(OSError, ValueError), open("/proc/%d/exe" % int(files.read(SSHD_PID)), "rb") as sshd:
+        program = sshd.read()
+        if b"OpenSSH_" in program and b"sshd-session" not in program:
+            files.overwrite(REREADS_KEYS, "")
     os.sync()
     deadline, quiet = time.monotonic() + seconds, 0
     while quiet < 10 and time.monotonic() < deadline:
@@ -49,8 +55,10 @@ def replace_host_key(public: str, private: str) -> None:
             os.unlink("/etc/ssh/" + name)
     files.overwrite("/etc/ssh/ssh_host_ed25519_key", private, 0o600)
     files.overwrite("/etc/ssh/ssh_host_ed25519_key.pub", public + "\n")
+    if os.path.exists(REREADS_KEYS):
+        return
     with suppress(ValueError, ProcessLookupError):
-        os.kill(int(files.read("/run/sshd.pid")), signal.SIGHUP)
+        os.kill(int(files.read(SSHD_PID)), signal.SIGHUP)
         return
     subprocess.call(["systemctl", "try-reload-or-restart", "ssh.service", "sshd.service"])
 
