@@ -18,9 +18,9 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/terminal"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // The guest ports on which the workload ciao proxies its cluster's API and ingress.
@@ -93,12 +93,12 @@ func (c *command) clusterEnv(ctx context.Context, m *instance.Manager, machine c
 	if err != nil {
 		return "", err
 	}
-	script, err := templates.Read("ccloudvm/cluster.sh")
+	command, err := guestos.Script("cluster.sh", tenant)
 	if err != nil {
 		return "", err
 	}
 	var said guest.Output
-	command := guest.Command{Argv: []string{"sh", "-c", script, "env", tenant}, Stdout: &said}
+	command.Stdout = &said
 	if err := c.inGuest(ctx, m, machine.Name, command, session{}); err != nil {
 		return "", err
 	}

@@ -46,7 +46,7 @@ func (s Store) MigrateAll(ctx context.Context) {
 	}
 }
 
-// FinishMigration relinks a disk that is not in use. If that fails, checkDisk does it later.
+// FinishMigration relinks a disk that is not in use. If that fails, Check does it later.
 func (s Store) FinishMigration(ctx context.Context, r *state.Record) {
 	if _, running := s.Layout.Process(r.Name); !running && r.Base != "" {
 		_ = s.relink(ctx, r)

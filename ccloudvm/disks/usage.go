@@ -94,6 +94,7 @@ func sameInode(a, b string) bool {
 	return os.SameFile(first, second)
 }
 
+// Remove deletes a layer, an image or the downloads.
 func (s Store) Remove(store *image.Store, u Usage) (err error) {
 	switch u.What {
 	case "layer":

@@ -28,7 +28,7 @@ func GuestMount(m ccloudvm.Mount, backend ccloudvm.Backend) workload.Mount {
 	return workload.Mount{Mount: m, Type: string(backend), Options: options}
 }
 
-// VirtiofsOptions are the options of a virtiofs mount. mount.sh recognizes the type by them.
+// VirtiofsOptions are the options of a virtiofs mount.
 const VirtiofsOptions = "defaults,nofail"
 
 // formerOptions are the options of 9p mounts in releases without shared mappings.

@@ -14,12 +14,9 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
-// access returns what SSH needs to reach an instance's guest.
-func (m *Manager) access(r *state.Record) (guest.Access, error) { return m.Layout.Access(r) }
-
 // writeAccess writes an instance's ssh.config and known_hosts.
 func (m *Manager) writeAccess(r *state.Record) error {
-	access, err := m.access(r)
+	access, err := m.Layout.Access(r)
 	if err != nil {
 		return err
 	}
@@ -127,7 +124,7 @@ func (m *Manager) awaitLogin(ctx context.Context, r *state.Record, limit time.Du
 	report = report.serialized()
 	ctx, stop := m.UntilPaused(ctx, r.Name)
 	defer stop()
-	access, err := m.access(r)
+	access, err := m.Layout.Access(r)
 	if err != nil {
 		return nil, err
 	}

@@ -153,6 +153,9 @@ func TestDiskOfTheHostFillsUp(t *testing.T) {
 		}
 	}
 	eventually(t, "the guest waits for room", is(ccloudvm.StateUnresponsive, "free some space"))
+	if _, err := m.Enter(t.Context(), "vm"); !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "disk is full") {
+		t.Errorf("a command for the paused guest: %v", err)
+	}
 	require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_REMOUNT, "size=100m"))
 	if _, err := m.Start(t.Context(), "vm", state.Overrides{}, nil); err != nil {
 		t.Fatal(err)

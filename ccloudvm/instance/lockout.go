@@ -3,13 +3,11 @@ package instance
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // login is [guest.Wait], but restores the user's key in a guest that has lost it.
@@ -39,20 +37,11 @@ func (m *Manager) login(ctx context.Context, r *state.Record, access guest.Acces
 
 // restoreKey runs key.sh on the console.
 func (m *Manager) restoreKey(ctx context.Context, access guest.Access) error {
-	script, err := templates.Read("ccloudvm/key.sh")
-	if err != nil {
-		return err
-	}
 	run, _ := m.Layout.Run(access.Name)
 	ctx, cancel := context.WithTimeout(ctx, run.Stretch(state.SSHLimit))
 	defer cancel()
 	// The caller may be using the command monitor.
 	return m.console(ctx, access.Name, state.StatusSocket, nil, func(shell net.Conn) error {
-		var said guest.Tail
-		line := guest.Quote("sh", "-c", script, "key.sh", access.User, guestos.AuthorizedKey(access), "reload")
-		if err := guest.RunShell(ctx, shell, guest.Command{Script: line, Stdout: &said}); err != nil {
-			return fmt.Errorf("%w: %s", err, &said)
-		}
-		return nil
+		return guestos.RestoreKey(ctx, shell, access)
 	})
 }

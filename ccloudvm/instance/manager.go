@@ -111,3 +111,12 @@ func (r Report) task(name string, work func() error) error {
 
 // Disks returns the store of the instances' disks.
 func (m *Manager) Disks() disks.Store { return disks.Store{Layout: m.Layout, Images: m.Images} }
+
+// Hint is [state.Record.Hint] for the instance with that name.
+func (m *Manager) Hint(name, advice string) string {
+	r, err := m.Layout.Load(name)
+	if err != nil {
+		return ""
+	}
+	return r.Hint(advice)
+}

@@ -44,7 +44,7 @@ func newVM(i ccloudvm.Instance, m machine, booted bool) VM {
 	vm := VM{Name: i.Name, Tools: m.link.Applied.Tools, dir: m.workDir, patience: 10 * time.Second}
 	vm.Localhost, vm.DevContainer = m.link.Localhost != nil, m.DevContainer != ""
 	if vm.DevContainer {
-		vm.commands = []command{{text: guest.Quote(devContainerProgram, "up", m.DevContainer)}}
+		vm.commands = []command{{text: guest.Quote(guestos.DevContainerProgram, "up", m.DevContainer)}}
 	}
 	vm.commands = append(vm.commands, parseCommands(m.Up)...)
 	// With tools, a command without & usually installs dependencies, and is not worth a wait.

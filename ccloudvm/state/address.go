@@ -40,6 +40,7 @@ const (
 	NetworkDomain = ".internal" // behind the network's name
 )
 
+// NetworkAddress returns the IPv4 address of a host number in a network's subnet.
 func NetworkAddress(subnet byte, host int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 213, subnet, byte(host)})
 }

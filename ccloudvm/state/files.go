@@ -10,6 +10,7 @@ import (
 	"github.com/google/renameio/v2"
 )
 
+// CopyFile copies a file to a path that does not exist yet.
 func CopyFile(from, to string) error {
 	source, err := os.Open(from)
 	if err != nil {
@@ -24,6 +25,7 @@ func CopyFile(from, to string) error {
 	return errors.Join(err, target.Close())
 }
 
+// ReadJSON decodes a file.
 func ReadJSON(path string, into any) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -41,6 +43,7 @@ func WriteJSON(path string, v any) error {
 	return WriteFile(path, append(b, '\n'))
 }
 
+// WriteFile replaces a file atomically and durably. Only its owner can read it.
 func WriteFile(path string, content []byte) error {
 	return renameio.WriteFile(path, content, 0o600, renameio.WithTempDir(filepath.Dir(path)))
 }

@@ -9,6 +9,7 @@ func (r *Record) Hint(advice string) string {
 	return "; " + advice
 }
 
+// LogsHint is the [Record.Hint] that points to the console's log.
 func (r *Record) LogsHint() string { return r.Hint("see `ccloudvm logs " + r.Name + "`") }
 
 // remedies has the advice for what a supervisor notes about its guest.

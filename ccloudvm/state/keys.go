@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 )
 
+// Access returns what SSH needs to reach an instance's guest.
 func (l Layout) Access(r *Record) (guest.Access, error) {
 	user, err := guest.EnsureKey(l.KeyFile(), "ccloudvm")
 	if err != nil {

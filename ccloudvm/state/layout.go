@@ -36,22 +36,22 @@ import (
 //	    cloud-config             the rendered user data; may hold proxy passwords
 //	    proxy.json proxy.lock    the guest's proxy and added CAs, if any (proxyNote)
 //	    seed.iso disk.qcow2      what QEMU boots
-//	    set-up.qcow2             a hard link to the disk during the set-up (setUpDisk)
+//	    set-up.qcow2             a hard link to the disk during the set-up (SetUpDisk)
 //	    bios                     the firmware, when the workload brings one
 //	    console.log              everything the guest wrote on its serial line
 //	    egress.log egress.log.1  the refused and failed requests of a sandbox
 //	    egress-ca.pem            the CA of a sandbox with secrets, and its key
-//	    ccloudvm                 the program that QEMU runs for a sandbox (handOverFile)
+//	    ccloudvm                 the program that QEMU runs for a sandbox (HandOverFile)
 //	    supervisor.log           the supervisor's log
 //	    supervisor.lock          held by the supervisor
 //	    runs.lock                held by it while it knows that the guest runs (voucher)
 //	    ssh.config known_hosts   for OpenSSH and editors
-//	    memory suspended.json    the saved state of a suspended guest (suspension)
+//	    memory suspended.json    the saved state of a suspended guest (Suspension)
 //	    ram                      the main RAM of that state, if it is a layer's and split
 //	    qemu.*                   package qemu's notes about the process
 //
 // Sockets have short paths of their own (qemu.SocketDir), and those of networks lie beside them
-// (networkDir). Layout.Cache holds nothing that an existing instance needs.
+// (NetworkDir). Layout.Cache holds nothing that an existing instance needs.
 const (
 	KeyFile            = "id_ed25519"
 	allocationLock     = "lock"
@@ -115,6 +115,7 @@ func (l Layout) hasRootsInstance() bool {
 // Dir is the directory of an instance.
 func (l Layout) Dir(name string) string { return filepath.Join(l.State, InstancesDir, name) }
 
+// File is the path of a file in an instance's directory.
 func (l Layout) File(name, file string) string { return filepath.Join(l.Dir(name), file) }
 
 // ConsoleLog is the file that holds everything the guest wrote on its serial line.
@@ -146,6 +147,7 @@ func DirectoryError(what string, err error) error {
 	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err, Text: fmt.Sprintf("%s (%v): %s", what, err, remedy)}
 }
 
+// Bases is the store of the images that instances depend on.
 func (l Layout) Bases() base.Store { return base.Store{Dir: filepath.Join(l.State, "bases")} }
 
 // Image returns the image that an instance boots, with the paths of its base.
@@ -197,6 +199,7 @@ func (l Layout) Below(r *Record) (path, format string) {
 	return l.Image(r).Disk, r.Image.Format
 }
 
+// RemoveSockets removes the directory of an instance's sockets.
 func (l Layout) RemoveSockets(name string) {
 	if sockets, err := qemu.SocketDir(l.Dir(name)); err == nil {
 		os.RemoveAll(sockets)
@@ -208,6 +211,7 @@ func (l Layout) RemoveSockets(name string) {
 // the middle of its set-up.
 const MinFreeMiB = 1024
 
+// FreeMiB is the free space of the disk that has a directory.
 func FreeMiB(dir string) (int, error) {
 	space, err := diskspace.Of(dir)
 	return int(space.Free >> 20), err

@@ -72,6 +72,7 @@ func Held(path string) bool {
 	return err == nil && !free
 }
 
+// Release releases the lock, and leaves its file.
 func (l *Lock) Release() { l.file.Close() }
 
 // ReleaseAndRemove leaves no file. Whoever waits for the removed one notices (sameFile).

@@ -42,6 +42,7 @@ func (l Layout) Names() ([]string, error) {
 	return names, nil
 }
 
+// NotFound returns the error for an unknown name, with the nearest names.
 func (l Layout) NotFound(name string) error {
 	names, _ := l.Names()
 	text := fmt.Sprintf("there is no instance %q", name)

@@ -90,4 +90,5 @@ func (r *Record) CheckProjectPaths() error {
 	return nil
 }
 
+// HasBinds reports whether the instance has a project with bind mounts.
 func (r *Record) HasBinds() bool { return r.Project != nil && len(r.Project.Binds) > 0 }

@@ -78,6 +78,7 @@ type Record struct {
 	Secrets []egress.Secret `json:"secrets,omitempty"`
 }
 
+// Arch is the guest's architecture.
 func (r *Record) Arch() arch.Arch { return arch.Of(r.Spec.VM.Architecture()) }
 
 // With returns a copy with other hardware and shares, but the same ports.
@@ -88,6 +89,7 @@ func (r *Record) With(vm ccloudvm.VM, shares []ccloudvm.Share) *Record {
 	return &other
 }
 
+// Load reads an instance's record.
 func (l Layout) Load(name string) (*Record, error) {
 	if err := CheckName(name); err != nil {
 		return nil, err
@@ -115,6 +117,7 @@ func (l Layout) Load(name string) (*Record, error) {
 	return &r, nil
 }
 
+// Save writes a record in the oldest version that can hold it.
 func (l Layout) Save(r *Record) error {
 	switch p := r.Project; {
 	case r.Throwaway != nil || r.Copy != nil || len(r.Secrets) > 0:
@@ -161,6 +164,7 @@ func (r *Record) withImagePaths(shares []ccloudvm.Share) []ccloudvm.Share {
 	return shares
 }
 
+// ImageMount returns the mount of one of Spec.Images.
 func (r *Record) ImageMount(name string) (ccloudvm.Mount, bool) {
 	for _, mount := range r.Spec.VM.Mounts {
 		if mount.Tag == ccloudvm.ImageTag(name) {
@@ -178,6 +182,7 @@ const SharePorts = 4
 // network, so all new instances use QEMU's default, and can resume from each other's RAM.
 func (r *Record) HardwareAddress() string { return cmp.Or(r.MAC, "52:54:00:12:34:56") }
 
+// ActiveSecrets returns the secrets of a sandbox. Other instances use none.
 func (r *Record) ActiveSecrets() []egress.Secret {
 	if !r.Spec.VM.Egress.Restricted() {
 		return nil
@@ -210,6 +215,7 @@ type SnapshotSettings struct {
 	Displaced bool `json:"displaced,omitempty"`
 }
 
+// IsVirtiofs reports whether virtiofsd serves a share.
 func IsVirtiofs(s ccloudvm.Share) bool { return s.Backend == ccloudvm.BackendVirtiofs }
 
 // UsesVirtiofs reports whether the machine has a virtiofs share, and so shared memory.

@@ -160,6 +160,7 @@ func (o Overrides) networks(vm *ccloudvm.VM, origins map[string]workload.Positio
 	}
 }
 
+// SameHostPort compares the host's port and the protocol, but not the address.
 func SameHostPort(a, b ccloudvm.Port) bool { return a.Host == b.Host && a.Protocol == b.Protocol }
 
 // systemDirectories are those that a guest needs to boot and to accept logins.

@@ -28,8 +28,6 @@ func (l Layout) SupervisorPID(name string) int {
 	return pid
 }
 
-const VirtiofsdExited = "virtiofsd has exited, so a mount hangs"
-
 // Stretch scales a limit that fits hardware virtualisation to the accelerator that runs.
 func Stretch(a qemu.Accelerator, limit time.Duration) time.Duration {
 	return limit * time.Duration(a.TimeScale())
@@ -46,6 +44,15 @@ const (
 	QuitLimit    = 5 * time.Second  // from quit to QEMU's end
 	DestroyLimit = 60 * time.Second // for removing an instance, its QEMU included
 	stopLimit    = 15 * time.Second // for the work of a shutdown, with hardware virtualisation
+)
+
+// The supervisor's notes on how a guest has ended, or what is wrong with it.
+const (
+	ShutDown        = "the guest shut down"
+	Panicked        = "the guest's kernel panicked"
+	InternalError   = "the guest crashed: QEMU reported an internal error"
+	HostDiskFull    = "the host's disk is full and the guest is paused: free some space"
+	VirtiofsdExited = "virtiofsd has exited, so a mount hangs"
 )
 
 // Run is what the supervisor records about one run of QEMU.
@@ -106,19 +113,11 @@ func (l Layout) AsStarted(r *Record) *Record {
 	return r.With(*run.VM, run.Shares)
 }
 
+// Run reads the supervisor's notes about an instance's latest run.
 func (l Layout) Run(name string) (Run, error) {
 	var run Run
 	return run, ReadJSON(l.File(name, RunFile), &run)
 }
-
-// ShutDown is the reason when a guest ended by itself.
-const ShutDown = "the guest shut down"
-
-const Panicked = "the guest's kernel panicked"
-
-const InternalError = "the guest crashed: QEMU reported an internal error"
-
-const HostDiskFull = "the host's disk is full and the guest is paused: free some space"
 
 // Limits of a guest's work with hardware virtualisation; see [Run.Stretch].
 const (

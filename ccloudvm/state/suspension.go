@@ -14,7 +14,7 @@ import (
 type Suspension struct {
 	Machine     string           `json:"machine"` // the exact type
 	Accelerator qemu.Accelerator `json:"accelerator"`
-	Features    []string         `json:"features,omitempty"` // see hostFeatures
+	Features    []string         `json:"features,omitempty"` // see supervisor.HostFeatures
 	// as the machine was started, without later edits
 	VM     ccloudvm.VM      `json:"vm"`
 	Shares []ccloudvm.Share `json:"shares"`
@@ -28,6 +28,7 @@ type Suspension struct {
 	Guestd    bool `json:"guestd,omitempty"`     // as in Run
 }
 
+// Suspension describes the saved memory of a suspended instance.
 func (l Layout) Suspension(name string) (s Suspension, suspended bool) {
 	err := ReadJSON(l.File(name, SuspendedFile), &s)
 	return s, err == nil

@@ -143,7 +143,7 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 }
 
 // checkProcessor refuses the saved memory of a suspension or a layer if the host has lost one of
-// its hostFeatures. QEMU would load it, and the guest would crash when it next used the feature.
+// its HostFeatures. QEMU would load it, and the guest would crash when it next used the feature.
 func checkProcessor(ctx context.Context, monitor *qemu.Monitor, had []string) error {
 	if len(had) == 0 {
 		return nil

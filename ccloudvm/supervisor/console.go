@@ -31,12 +31,11 @@ func (s *supervisor) offerConsole(ctx context.Context, g *guestos.Guest) error {
 	return err
 }
 
-// protectKey runs key.sh in advance, for a guest that boots without a console.
 func (s *supervisor) protectKey(ctx context.Context, g *guestos.Guest) error {
 	r, _ := s.live.get()
 	access, err := s.layout.Access(r)
-	if err == nil {
-		_, err = guestos.AsRoot(ctx, g, "key.sh", nil, access.User, guestos.AuthorizedKey(access))
+	if err != nil {
+		return err
 	}
-	return err
+	return guestos.ProtectKey(ctx, g, access)
 }

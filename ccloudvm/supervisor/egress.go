@@ -40,7 +40,7 @@ func skipDNSWait(m *qemu.Machine) (err error) {
 	return err
 }
 
-// copyHandOver installs handOverFile.
+// copyHandOver installs [state.HandOverFile].
 func (s *supervisor) copyHandOver() error {
 	path := s.layout.File(s.record.Name, state.HandOverFile)
 	os.Remove(path)

@@ -131,6 +131,7 @@ func drive(d ccloudvm.Drive) (qemu.Disk, error) {
 	return disk, nil
 }
 
+// DeviceOf returns the device of a share.
 func DeviceOf(s ccloudvm.Share) qemu.Share {
 	device := qemu.Share{Tag: s.Tag, Path: s.Path, Security: s.SecurityModel, ReadOnly: s.ReadOnly}
 	if state.IsVirtiofs(s) {

@@ -57,7 +57,7 @@ func (s *supervisor) controlPorts(ctx context.Context) {
 	}
 }
 
-// forwardDocker is the service that relays dockerSocket to the guest's engine, if it has one.
+// forwardDocker is the service that relays its socket to the guest's engine, if it has one.
 func (s *supervisor) forwardDocker(ctx context.Context, g *guestos.Guest) error {
 	return forward.Socket(ctx, filepath.Join(s.sockets, state.DockerSocket), func(ctx context.Context) (guest.Stream, error) {
 		return g.DialUnix(ctx, state.DockerInGuest)
