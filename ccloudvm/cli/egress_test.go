@@ -84,11 +84,10 @@ func TestDevelopmentVMSandbox(t *testing.T) {
 	}
 
 	require.NoError(t, syscall.Kill(p.pid("box", "supervisor.lock"), syscall.SIGKILL))
-	if code, _ := p.call("", added...); code == 0 {
-		t.Error("a request passed without the supervisor")
+	if _, out := p.call(". /etc/environment; curl -fsS -x $http_proxy "+added[4]+"; echo status=$?", "console"); !strings.Contains(out, "status=") || strings.Contains(out, "status=0") {
+		t.Errorf("a request without the supervisor: %s", out)
 	}
-	p.must("start")
-	p.must(added...)
+	p.must(added...) // replaces the supervisor
 	p.must("suspend")
 	p.must("resume")
 	p.must(added...)
