@@ -213,7 +213,7 @@ func TestExitCodes(t *testing.T) {
 func TestLostConnectionIsExplained(t *testing.T) {
 	for state, want := range map[ccloudvm.State][2]string{
 		ccloudvm.StateStopped: {"; tb was stopped", "start it with `ccloudvm start tb`"},
-		ccloudvm.StateRunning: {"; tb may be shutting down or rebooting", "see `ccloudvm status tb`; if it stays unreachable, `ccloudvm console tb` opens a root shell without SSH"},
+		ccloudvm.StateRunning: {"; tb may be shutting down or rebooting, or else the command may still be running", "see `ccloudvm status tb`; if it stays unreachable, `ccloudvm console tb` opens a root shell without SSH"},
 	} {
 		if fact, advice := afterLoss("tb", state, "ccloudvm start tb"); [2]string{fact, advice} != want {
 			t.Errorf("%s: %q, %q", state, fact, advice)

@@ -114,6 +114,9 @@ func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string,
 		if s.prepare != nil {
 			s.prepare(g)
 		}
+		g.Lingers = func() {
+			c.say("ccloudvm: the command has exited, but a background process keeps its output open; to detach one, start it with `nohup COMMAND > /dev/null 2>&1 &`")
+		}
 		began := time.Now()
 		err := c.attached(ctx, g, cmd, s)
 		if err != nil && len(cmd.Argv) > 0 {
@@ -230,6 +233,6 @@ func afterLoss(name string, now ccloudvm.State, start string) (fact, advice stri
 	if now == ccloudvm.StateStopped || now == ccloudvm.StateSuspended {
 		return fmt.Sprintf("; %s was %s", name, now), "start it with `" + start + "`"
 	}
-	return "; " + name + " may be shutting down or rebooting",
+	return "; " + name + " may be shutting down or rebooting, or else the command may still be running",
 		"see `ccloudvm status " + name + "`; if it stays unreachable, " + state.ConsoleHint(name)
 }

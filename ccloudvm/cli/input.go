@@ -5,10 +5,15 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -25,13 +30,34 @@ func (c *command) input(asked bool) io.Reader {
 	if !ok || asked {
 		return c.streams.In
 	}
-	if terminal.Interactive(in) || !readByShell(in, os.Getppid()) {
+	if terminal.Interactive(in) {
+		return keyboard{in}
+	}
+	if !readByShell(in, os.Getppid()) {
 		return in
 	}
 	if rest, err := restOf(in); err == nil {
 		return rest
 	}
 	return nil
+}
+
+// keyboard reads a terminal only while this process is in the foreground. An ordinary read would
+// stop a job that was started with &.
+type keyboard struct{ terminal *os.File }
+
+func (k keyboard) Read(b []byte) (int, error) {
+	signal.Ignore(syscall.SIGTTIN) // the read then fails with EIO
+	for {
+		n, err := k.terminal.Read(b)
+		if !errors.Is(err, syscall.EIO) {
+			return n, err
+		}
+		if _, gone := unix.IoctlGetInt(int(k.terminal.Fd()), unix.TIOCGPGRP); gone != nil {
+			return n, err
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
 }
 
 // restOf reopens a file at its current offset. Pipes cannot seek.

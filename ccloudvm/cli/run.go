@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -17,7 +18,7 @@ func (c *command) run() *cli.Command {
 	var input bool
 	var s session
 	var once throwaway
-	cmd := guest.Command{Login: true}
+	cmd := guest.Command{Login: true, Grace: defaultGrace}
 	return &cli.Command{
 		Name: "run", Aliases: []string{"exec"}, ArgsUsage: "[NAME] -- COMMAND…", Usage: "Run a command in an instance, or in a throw-away VM",
 		UsageText: `  ccloudvm run -it vm1 -- top            # the only instance needs no name
@@ -62,6 +63,9 @@ With --rm, NAME is a workload. The VM is deleted afterwards, and the flags below
 		}),
 	}
 }
+
+// defaultGrace is how long a command may take to exit after a signal, as in Docker.
+const defaultGrace = 10 * time.Second
 
 // notFound is a shell's exit code for "command not found".
 const notFound = 127

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path"
 	"path/filepath"
 	"slices"
@@ -43,7 +44,7 @@ func (t *throwaway) flags() []cli.Flag {
 		&cli.BoolFlag{Name: "keep", Destination: &t.Request.Keep, Usage: "keep the VM after a failure"},
 		&cli.StringFlag{Name: "console", Destination: &t.console, Usage: "save the guest's console in this `FILE`"},
 		&cli.StringFlag{Name: "result", Destination: &t.result, Usage: "write the exit code and its cause to this JSON `FILE`"},
-		&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Destination: &t.grace, Usage: "`TIME` that the command gets to exit after SIGTERM"},
+		&cli.DurationFlag{Name: "grace", Value: defaultGrace, Destination: &t.grace, Usage: "`TIME` that the command gets to exit after a signal"},
 		copyFlag(&t.Options), t.timeoutFlag(), trustFlag(&t.trust),
 		&cli.StringFlag{Name: "machine", Destination: &t.part, Usage: "`NAME` of one of the project's machines"},
 		t.diskFlag(),
@@ -131,19 +132,26 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 		release()
 		return err
 	}
+	// Otherwise a closed pipe, as after `| head`, would end this process before it has the outputs.
+	broken := make(chan os.Signal, 1)
+	signal.Notify(broken, syscall.SIGPIPE)
+	defer signal.Stop(broken)
 	ctx, stop := untilHangup(run.Context)
 	defer stop()
 	limited, cancel := t.limit(ctx)
 	defer cancel()
 	limited, unwatch := m.UntilPaused(limited, req.Name)
 	defer unwatch()
-	t.Env, cmd.Grace, s.job = cmd.Env, max(t.grace, time.Nanosecond), true
+	t.Env, cmd.Grace, s.job = cmd.Env, t.grace, true
 	if err = c.createOnce(limited, m, t, workload); err == nil && cmd.Dir == "" {
 		cmd.Dir, err = sharedDir(m, req.Name)
 	}
 	began := err == nil
 	if began {
 		err = c.foreground(limited, m, req.Name, cmd, s)
+		if errors.Is(err, syscall.EPIPE) { // the command gets SIGPIPE, too
+			err = terminal.Silent(&guest.ExitError{Code: 128 + int(syscall.SIGPIPE), Signal: "PIPE"})
+		}
 		if errors.Is(err, guest.ErrLost) && t.console == "" && !req.Keep {
 			c.showConsoleTail(console)
 		}
@@ -183,7 +191,7 @@ func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwa
 	if workload == "" {
 		p, err := project.FindOrDetect(m)
 		if err != nil || p == nil {
-			return cmp.Or(err, terminal.Usage("this directory is no project, so name a workload: ccloudvm run --rm %s -- COMMAND", standard))
+			return cmp.Or(err, terminal.Usage("this directory is no project, so name a workload, and put -- before the command: ccloudvm run --rm %s -- COMMAND", standard))
 		}
 		defer func() { c.sayNotes(p.Notes()) }()
 		return p.Throwaway(ctx, t.part, t.Options)

@@ -61,7 +61,7 @@ type sleeper struct {
 
 func (p *binary) sleep(flags ...string) *sleeper {
 	s := &sleeper{Cmd: exec.CommandContext(p.t.Context(), p.path, "run", "--rm", "debian-12")}
-	s.Args = slices.Concat(s.Args, flags, []string{"--", "sh", "-c", "trap 'touch report; exit' TERM; hostname; sleep 9999 & wait"})
+	s.Args = slices.Concat(s.Args, flags, []string{"--", "sh", "-c", "trap 'touch report; exit' INT TERM; hostname; sleep 9999 & wait"})
 	s.Dir = p.dir
 	s.Env, s.Stderr = append(os.Environ(), "XDG_DATA_HOME="+p.home), p.t.Output()
 	out, err := s.StdoutPipe()
@@ -114,6 +114,8 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 	if p.onHost("grep failed r/log; grep late late"); len(left()) > 0 {
 		t.Fatalf("%q are left", left())
 	}
+	p.onHost(`XDG_DATA_HOME=$1 HTTP_PROXY=http://user:secret@localhost:3128 "$0" run --rm --output early --result result debian-12 -- sh -c 'touch early; yes' | head -1
+ls early; grep '"exit_code":141' result`, p.path, p.home)
 	const crash = "echo c | sudo tee /proc/sysrq-trigger"
 	once(exitConnection, crash)
 	if !strings.Contains(p.said, "Kernel panic") || strings.Contains(p.said, "ccloudvm logs") || strings.Contains(p.said, "ccloudvm start") {
@@ -125,7 +127,7 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 	p.must("run", "--", "ls", "kept")
 	p.must("delete")
 
-	interrupted, killed, orphaned := p.sleep("--grace", "5m", "--output", "report"), p.sleep(), p.sleep()
+	interrupted, killed, orphaned := p.sleep("--grace", "20s", "--output", "report"), p.sleep(), p.sleep()
 	require.NoError(t, interrupted.Process.Signal(os.Interrupt))
 	if interrupted.Wait(); interrupted.ProcessState.ExitCode() != exitInterrupted || !vmtest.Gone(interrupted.qemu) || len(left()) != 2 {
 		t.Errorf("after Ctrl-C: %v, and %q are left", interrupted.ProcessState, left())

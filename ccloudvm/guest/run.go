@@ -43,8 +43,7 @@ type Command struct {
 
 	Terminal *Terminal // with a terminal, the guest merges both outputs into Stdout
 
-	// Grace is how long Run still waits for the command after it has sent SIGTERM. Then it sends
-	// SIGKILL. If Grace is zero, Run returns at once, and the command ends by itself.
+	// Grace is how long Run still passes on the output of a command after it has sent SIGTERM.
 	Grace time.Duration
 }
 
@@ -178,12 +177,9 @@ func (c *Client) await(ctx context.Context, session *ssh.Session, cmd Command, e
 			session.WindowChange(w.Rows, w.Columns)
 		case <-ctx.Done():
 			session.Signal(ssh.SIGTERM)
-			if cmd.Grace > 0 {
-				select {
-				case <-ended:
-				case <-time.After(cmd.Grace):
-					session.Signal(ssh.SIGKILL)
-				}
+			select {
+			case <-ended:
+			case <-time.After(cmd.Grace):
 			}
 			session.Close()
 			return context.Cause(ctx)

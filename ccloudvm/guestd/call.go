@@ -27,9 +27,17 @@ type Call struct {
 	Stdin          io.Reader // nil is empty; it is not read if the operation is refused
 	Stdout, Stderr io.Writer // nil discards
 
-	// When the context ends, the call's processes get SIGTERM. Grace is how long their output is
-	// still passed on; then they get SIGKILL. Without it, they are left to end by themselves.
-	Grace time.Duration
+	// Lingers, if set, is called when only the children of a command keep the call open.
+	Lingers func()
+	// Stop is what the call's processes get when the context ends. Their output is passed on
+	// meanwhile. Without it they get SIGTERM, and are left to end by themselves.
+	Stop func() []Step
+}
+
+// A Step is a signal, and how long to wait for the end of the call afterwards.
+type Step struct {
+	Signal syscall.Signal
+	Wait   time.Duration
 }
 
 // An Error is the failure of an operation in the guest.
@@ -70,20 +78,22 @@ func (s *Session) Do(ctx context.Context, c Call) error {
 		return err
 	case <-ctx.Done():
 	}
-	signal := unix.SIGTERM
-	if c.Grace > 0 {
-		grace, cancel := context.WithTimeout(s.alive, c.Grace)
-		defer cancel()
-		_ = r.send(grace, withNumber(kindSignal, int(signal))) // a failure ends the grace period
+	steps := []Step{{Signal: unix.SIGTERM}}
+	if c.Stop != nil {
+		steps = c.Stop()
+	}
+	for _, step := range steps {
+		sending, cancel := context.WithTimeout(s.alive, max(step.Wait, flushLimit))
+		_ = r.send(sending, withNumber(kindSignal, int(step.Signal))) // a lost session ends the wait
+		cancel()
 		select {
 		case <-ended:
 			return context.Cause(ctx)
-		case <-grace.Done():
-			signal = unix.SIGKILL
+		case <-time.After(step.Wait):
 		}
 	}
 	stop()
-	r.abandon(int(signal))
+	r.abandon()
 	select { // the caller may read what was written
 	case <-ended:
 	case <-time.After(flushLimit):
@@ -136,6 +146,11 @@ func (r running) follow(ctx context.Context) error {
 		case f.kind == kindCredit:
 			r.credit.Release(int64(f.number()))
 			continue
+		case f.kind == kindLingers:
+			if r.Lingers != nil {
+				r.Lingers()
+			}
+			continue
 		case f.kind == kindExit:
 			return r.outcome(reply.Bytes(), syscall.WaitStatus(f.number()))
 		case !f.isData() || reply.Len() > maxReply:
@@ -147,7 +162,7 @@ func (r running) follow(ctx context.Context) error {
 			_, err = writers[f.kind].Write(f.payload)
 		}
 		if err != nil {
-			r.abandon(0) // the process gets SIGPIPE at its next write
+			r.abandon() // the process gets SIGPIPE at its next write
 			return err
 		}
 		if consumed += len(f.payload); consumed >= window/4 {

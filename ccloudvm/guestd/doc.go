@@ -24,6 +24,7 @@
 //	2  guest  standard error
 //	R  guest  the reply: a JSON object with a result, or with an error and its code; a space
 //	          before it asks for the rest of the input
+//	L  guest  the call's process has exited, but its children keep its output open
 //	E  guest  ends the call, with its process's wait status (4)
 //	C  both   credit: this many more bytes (4) of data may be sent
 //	P  both   a ping, and its answer; the number is that of the ping

@@ -25,7 +25,7 @@ const (
 // The kinds of frames.
 const (
 	kindOpen, kindInput, kindEndOfInput, kindSignal, kindClose = 'O', 'I', 'Z', 'K', 'X'
-	kindOutput, kindErrors, kindReply, kindExit                = '1', '2', 'R', 'E'
+	kindOutput, kindErrors, kindReply, kindLingers, kindExit   = '1', '2', 'R', 'L', 'E'
 	kindCredit, kindPing                                       = 'C', 'P'
 )
 

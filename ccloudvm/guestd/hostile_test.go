@@ -53,6 +53,7 @@ func violations() map[string][]byte {
 		"a long frame":         encode(frame{kind: kindOutput, payload: make([]byte, maxPayload+1)}),
 		"empty frames":         encode(frame{kind: kindOutput}),
 		"unearned credit":      encode(withNumber(kindCredit, 1<<20)),
+		"repeated notices":     encode(frame{kind: kindLingers}, frame{kind: kindLingers}),
 		"no credit":            encode(withNumber(kindCredit, 0)),
 		"a short status":       encode(frame{kind: kindExit, payload: []byte{1}}),
 		"frames after the end": encode(full, withNumber(kindExit, 0), withNumber(kindExit, 0)),

@@ -93,7 +93,7 @@ func (r *relay) toClient(ctx context.Context, number uint32, st *stream) {
 			_, err = r.client.Write(f.encode())
 		}
 		if err != nil {
-			st.abandon(0)
+			st.abandon()
 			return
 		}
 		if f.kind == kindExit || f.kind == kindPing {

@@ -155,6 +155,7 @@ type stream struct {
 	inbox   []frame
 	allowed int           // bytes of data that the guest may still send
 	unacked int           // bytes of input for which it has sent no credit
+	lingers bool          // the guest has said so
 	ended   bool          // its last frame is in the inbox, or was
 	arrived chan struct{} // signalled when the inbox has grown
 }
@@ -185,6 +186,8 @@ func (st *stream) deliver(f frame) error {
 	case kindCredit:
 		st.unacked -= f.number()
 		valid = valid && f.number() > 0
+	case kindLingers:
+		valid, st.lingers = valid && !st.lingers, true
 	case kindExit, kindPing:
 		st.ended = true
 	default:
@@ -245,15 +248,12 @@ func (st *stream) send(ctx context.Context, f frame) error {
 	}
 }
 
-// abandon ends a call early. With a signal, its processes get that first.
-func (st *stream) abandon(signal int) {
+// abandon ends a call early. Its processes continue.
+func (st *stream) abandon() {
 	defer st.forget()
 	sent := make(chan struct{})
 	go func() { // outlasts a stalled guest
 		defer close(sent)
-		if signal != 0 {
-			_ = st.send(st.alive, withNumber(kindSignal, signal))
-		}
 		_ = st.send(st.alive, frame{kind: kindClose}) // the end of a session also ends its calls
 	}()
 	select {

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -167,6 +168,17 @@ func TestOnlyAJobIgnoresItsChildren(t *testing.T) {
 	}
 }
 
+func TestLingeringCommandIsReported(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	input, hold := io.Pipe()
+	defer hold.Close()
+	c := shell("exec", "exec 3<&0; cat <&3 &")
+	c.Stdin, c.Lingers = input, cancel
+	if err := relayed(t, newPort(t).connect(t)).Do(ctx, c); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestJobKeepsTheOutputOfItsFilter(t *testing.T) {
 	var out bytes.Buffer
 	c := shell("job", `exec bash -c 'exec > >(sleep 0.05; cat); echo failed'`)
@@ -188,7 +200,9 @@ func TestGrace(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var said guest.Output
 		c := shell("job", script)
-		c.Grace, c.Stderr = tt.grace, &said
+		c.Stop, c.Stderr = func() []guestd.Step {
+			return []guestd.Step{{Signal: syscall.SIGTERM, Wait: tt.grace}, {Signal: syscall.SIGKILL}}
+		}, &said
 		rest, ended := begin(ctx, t, s, c)
 		cancel()
 		if out, _ := io.ReadAll(rest); string(out) != tt.want || !errors.Is(<-ended, context.Canceled) {

@@ -24,6 +24,9 @@ type Guest struct {
 	// Resident connects to the guestd that serves [Port]. If that fails or Resident is nil, a
 	// private guestd runs over SSH.
 	Resident func(context.Context) (*guestd.Session, error)
+	// Lingers, if set, is called when [Guest.Run] waits only for the background processes of a
+	// command.
+	Lingers func()
 
 	ssh    lazy[*guest.Client]
 	guestd lazy[*guestd.Session]

@@ -11,10 +11,19 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestd"
 )
+
+// Signalled is the cause of a context that a signal has cancelled.
+type Signalled syscall.Signal
+
+func (s Signalled) Error() string { return syscall.Signal(s).String() + " signal received" }
+
+// Is makes it a [context.Canceled].
+func (Signalled) Is(target error) bool { return target == context.Canceled }
 
 // ForwardAgent lets later commands use the SSH agent that listens on a Unix socket.
 func (g *Guest) ForwardAgent(ctx context.Context, socket string) error {
@@ -32,13 +41,19 @@ func (g *Guest) Run(ctx context.Context, cmd guest.Command) error {
 	if _, connected := g.Connected(); !connected || g.agent {
 		return g.overSSH(ctx, cmd)
 	}
-	return g.run(ctx, cmd, guestd.Call{Operation: "exec"})
+	stop := func() []guestd.Step { return []guestd.Step{{Signal: syscall.SIGTERM, Wait: cmd.Grace}} }
+	return g.run(ctx, cmd, guestd.Call{Operation: "exec", Stop: stop, Lingers: g.Lingers})
 }
 
 // RunJob is [Guest.Run] for the only command of a VM. It returns when the command exits, even if a
-// child still has its output open.
+// child still has its output open. When ctx ends, the command is killed after its grace period.
 func (g *Guest) RunJob(ctx context.Context, cmd guest.Command) error {
-	job := guestd.Call{Operation: "job"}
+	job := guestd.Call{Operation: "job", Stop: func() []guestd.Step {
+		if errors.Is(context.Cause(ctx), Signalled(syscall.SIGINT)) { // a shell's background jobs ignore it
+			return []guestd.Step{{Signal: syscall.SIGINT, Wait: cmd.Grace / 2}, {Signal: syscall.SIGTERM, Wait: cmd.Grace / 2}, {Signal: syscall.SIGKILL}}
+		}
+		return []guestd.Step{{Signal: syscall.SIGTERM, Wait: cmd.Grace}, {Signal: syscall.SIGKILL}}
+	}}
 	if !g.agent || cmd.Terminal != nil {
 		return g.run(ctx, cmd, job)
 	}
@@ -55,7 +70,7 @@ func (g *Guest) run(ctx context.Context, cmd guest.Command, call guestd.Call) er
 		return g.overSSH(ctx, cmd)
 	}
 	err := cmd.RunWith(func(line string, stdout, stderr io.Writer) error {
-		call.Arguments, call.Grace = object{"line": []byte(line)}, cmd.Grace
+		call.Arguments = object{"line": []byte(line)}
 		call.Stdin, call.Stdout, call.Stderr = cmd.Stdin, stdout, stderr
 		return g.asUser(ctx, call)
 	})

@@ -21,7 +21,8 @@ SAVED = files.RUN + "/login.json"
 ENVIRONMENT = "/etc/environment"
 SOURCES = """/etc/passwd /etc/group /etc/environment /etc/default/locale /etc/locale.conf
     /etc/login.defs /etc/security/pam_env.conf /etc/security/limits.conf /etc/security/group.conf
-    /etc/pam.d /etc/pam.d/sshd /etc/pam.d/common-session /etc/ssh/sshd_config""".split()
+    /etc/pam.d /etc/pam.d/sshd /etc/pam.d/common-session /etc/ssh/sshd_config
+    /etc/nologin /run/nologin""".split()
 HOME_SOURCES = ".bashrc .zshenv .config/fish/config.fish .pam_environment .ssh/environment".split()
 SOURCE_DIRECTORIES = ["/etc/security/limits.d", "/etc/ssh/sshd_config.d"]
 LIMITS = 16  # RLIM_NLIMITS

@@ -25,8 +25,9 @@ MAX_PAYLOAD = 32 << 10
 WINDOW = 512 << 10
 # After a job's exit, its children get this long and this much to finish, as in `exec > >(tee log)`.
 DRAIN_SECONDS, DRAIN_BYTES = 1.0, 1 << 20
+LINGER_SECONDS = 3.0  # then the host learns that only children keep a command's output open
 OPEN, INPUT, END_OF_INPUT, SIGNAL, CLOSE = b"O", b"I", b"Z", b"K", b"X"
-OUTPUT, ERRORS, REPLY, EXIT = b"1", b"2", b"R", b"E"
+OUTPUT, ERRORS, REPLY, LINGERS, EXIT = b"1", b"2", b"R", b"L", b"E"
 CREDIT, PING = b"C", b"P"
 
 
@@ -40,7 +41,7 @@ class Call:
         self.outputs = outputs  # the kind of frame for each open pipe
         self.credit = WINDOW
         self.lingers = operation == "exec"  # it ends with its pipes, not with its worker
-        self.patience = DRAIN_SECONDS if operation == "job" else 0.0
+        self.patience = {"job": DRAIN_SECONDS, "exec": LINGER_SECONDS}.get(operation, 0.0)
         self.deadline: Optional[float] = None  # for the output of an exited worker's children
         self.signalled = False
         self.status: Optional[int] = None
@@ -66,8 +67,8 @@ class Call:
 
     def exited(self, status: int) -> None:
         self.status = status
+        self.deadline = time.monotonic() + self.patience
         if not self.lingers:
-            self.deadline = time.monotonic() + self.patience
             self.limit_output(DRAIN_BYTES)
 
     def limit_output(self, extra: int) -> None:
@@ -196,7 +197,10 @@ class Server:
             call.taken = 0
         if call.deadline and call.credit and time.monotonic() >= call.deadline:
             call.deadline = None
-            call.limit_output(0)
+            if not call.lingers:
+                call.limit_output(0)
+            elif not call.signalled:
+                self.send(LINGERS, number)
         for fd, kind in [*call.outputs.items()]:
             data = call.read(fd) if fd in ready and call.credit else b""
             for at in range(0, len(data), MAX_PAYLOAD):
