@@ -67,6 +67,11 @@ func (d *Draft) prepareSnapshot(ctx context.Context) error {
 	run, _ := d.Run()
 	g := d.Guest(run.LoginLimit())
 	defer g.Close()
+	resident, err := g.Resident(ctx) // a private one would not be in the snapshot
+	if err != nil {
+		return err
+	}
+	g.Use(resident)
 	if err := g.LearnLogin(ctx); err != nil {
 		return err
 	}

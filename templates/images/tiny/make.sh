@@ -39,7 +39,7 @@ link .
 # What the root disk needs, the seed and the network, and what can come when the SSH server is up.
 first='virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk'
 early='failover net_failover virtio_net scsi_common scsi_mod virtio_scsi cdrom sr_mod isofs virtio-rng{{if .Arch.PC}} pvpanic pvpanic-pci{{end}}'
-late='{{if .Arch.PC}}button {{end}}evdev virtio_balloon'
+late='{{if .Arch.PC}}button {{end}}evdev virtio_balloon virtio_console'
 
 echo 'I: making the root file system' >&2
 mkdir -p tree/bin tree/dev tree/etc/acpi/PWRF tree/etc/dropbear tree/home tree/mnt tree/proc tree/root tree/run tree/sys tree/tmp tree/usr/share/tiny tree/var/lib/tiny
