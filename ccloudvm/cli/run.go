@@ -23,10 +23,8 @@ func (c *command) run() *cli.Command {
 		Name: "run", Aliases: []string{"exec"}, ArgsUsage: "[NAME] -- COMMAND…", Usage: "Run a command in an instance, or in a throw-away VM",
 		UsageText: `  ccloudvm run -it vm1 -- top            # the only instance needs no name
   ccloudvm run --rm debian-12 -- uname -a  # in a new VM; without NAME, one of this project`,
-		Description: `Arguments reach the command unchanged. It gets the environment of your login shell in the guest.
-Inside a mounted directory it starts in the same directory of the guest, otherwise in your home.
-Standard input is passed on; in a "while read" loop, that needs -i.
-With --rm, NAME is a workload. The VM is deleted afterwards, and the flags below --rm describe it.`,
+		Description: `The arguments run unchanged, with your login environment, in this directory if it is mounted.
+In a "while read" loop, input needs -i. With --rm, NAME is a workload, and the later flags apply.`,
 		BashComplete: c.completeInstance,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Destination: &input, Usage: "always pass on standard input"},

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"net"
 	"slices"
 	"testing"
 
@@ -16,10 +15,16 @@ import (
 // hostile makes a call whose output nobody reads, to a guest that answers with these bytes. It
 // returns why the session has ended.
 func hostile(t testing.TB, answer []byte) error {
-	ours, theirs := net.Pipe()
+	fromGuest, theirs := io.Pipe()
+	fromHost, toGuest := io.Pipe()
+	defer toGuest.Close()
+	ours := struct {
+		io.ReadCloser
+		io.Writer
+	}{fromGuest, toGuest}
 	go func() {
 		defer theirs.Close()
-		input := bufio.NewReader(theirs)
+		input := bufio.NewReader(fromHost)
 		nonce, _ := skipTo(input, []byte(magic), nonceSize)
 		theirs.Write(slices.Concat([]byte("noise\x00"+magic), nonce, make([]byte, VersionSize)))
 		readFrame(input)

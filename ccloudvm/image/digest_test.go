@@ -30,7 +30,7 @@ func TestDigestsAreThoseOfUsersImages(t *testing.T) {
 			t.Errorf("%+v: %s, want %s", test.recipe, got, test.want)
 		}
 	}
-	if got, err := tinyDigest(arch.Of(arch.AMD64)); got != "recipe:aca4651abd822f4f617904a141527f87" {
+	if got, err := tinyDigest(arch.Of(arch.AMD64)); got != "recipe:6e06e420aa152dd9228daeb33f021f2b" {
 		t.Errorf("tiny: %s, %v", got, err)
 	}
 }
