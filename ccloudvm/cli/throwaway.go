@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -148,7 +149,9 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 	}
 	began := err == nil
 	if began {
+		exited := c.explainGrace(limited, t)
 		err = c.foreground(limited, m, req.Name, cmd, s)
+		exited()
 		if errors.Is(err, syscall.EPIPE) { // the command gets SIGPIPE, too
 			err = terminal.Silent(&guest.ExitError{Code: 128 + int(syscall.SIGPIPE), Signal: "PIPE"})
 		}
@@ -170,6 +173,31 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 		ended = errors.Join(ended, ccloudvm.HostError("cannot save the console", lost))
 	}
 	return c.firstFailure(err, ended)
+}
+
+// explainGrace tells the user about the grace period if the command is still running a second after
+// ctx has ended.
+func (c *command) explainGrace(ctx context.Context, t *throwaway) (exited func()) {
+	running, cancel := context.WithCancel(context.Background())
+	var group sync.WaitGroup
+	group.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-running.Done():
+		}
+		if wait.Sleep(running, time.Second) != nil || t.grace < 2*time.Second {
+			return
+		}
+		text := fmt.Sprintf("ccloudvm: waiting up to %v for the command to exit (--grace)", t.grace)
+		if len(t.outputs) > 0 && errors.Is(ctx.Err(), context.Canceled) {
+			text += "; another signal skips --output"
+		}
+		c.say("%s", text)
+	})
+	return func() {
+		cancel()
+		group.Wait()
+	}
 }
 
 // firstFailure returns the first error, which decides the exit code, and prints the other.

@@ -38,8 +38,8 @@ func resultOf(err error) result {
 	return r
 }
 
-// openResult removes an earlier file of --result. record writes the outcome of the run. By then, a
-// guest may have removed or replaced the path through a mount.
+// openResult removes the file that --result names, and returns a function that writes it. The
+// directory is opened now, because the guest could later replace it with a link through a mount.
 func openResult(path string) (record func(error) error, err error) {
 	if path == "" {
 		return func(error) error { return nil }, nil

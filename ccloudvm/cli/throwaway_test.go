@@ -110,6 +110,9 @@ func TestDevelopmentVMThrowaway(t *testing.T) {
 	p.onHost(`grep '^{"exit_code":7,"cause":"command"}$' result`)
 	once(exitGuest, "true", "--output", "absent")
 	once(exitTimeout, "trap 'sleep 2; echo late >late; exit' TERM; sleep 9999 & wait", "--timeout", "30s", "--grace", "5m", "--output", "late", "--result", "result")
+	if !strings.Contains(p.said, "waiting up to 5m0s") {
+		t.Errorf("during the grace period: %s", p.said)
+	}
 	p.onHost(`grep '"exit_code":7,"cause":"timeout"' result`)
 	if p.onHost("grep failed r/log; grep late late"); len(left()) > 0 {
 		t.Fatalf("%q are left", left())

@@ -72,9 +72,9 @@ func (c *Client) Run(ctx context.Context, cmd Command) error {
 	})
 }
 
-// RunWith runs the command over a transport, which passes a line to the user's login shell as sshd
-// does. An empty line means the shell itself. The transport returns an [*ExitError] like
-// [Client.Run].
+// RunWith runs the command over another transport than SSH. Like sshd, the transport gives the line
+// to the user's login shell, or starts an interactive shell if the line is empty. It reports a
+// non-zero status as an [*ExitError].
 func (cmd Command) RunWith(transport func(line string, stdout, stderr io.Writer) error) error {
 	line, err := cmd.line()
 	if err != nil {

@@ -58,8 +58,8 @@ const noPython = 97
 const start = findPython + `[ "$0" = root ] || sudo -n true 2> /dev/null || exec "$python" "$@" user "$HOME"
 exec sudo -n "$python" "$@" root "$HOME"`
 
-// launch runs guestd. It reads its source from the input, which keeps that out of `ps`. It also
-// reads up to 4 KiB too much, which is part of the zeros before a greeting.
+// launch runs guestd. Python reads the source from its input, which keeps the source out of `ps`.
+// Its buffer may consume 4 KiB more, which is harmless: a session begins with more zeros than that.
 func launch(ctx context.Context, r Runner, port string, input io.Reader, output io.Writer) error {
 	text, _, err := program()
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -69,16 +70,33 @@ func (g *Guest) run(ctx context.Context, cmd guest.Command, call guestd.Call) er
 	if cmd.Terminal != nil || len(cmd.Argv) == 0 {
 		return g.overSSH(ctx, cmd)
 	}
+	var start startByte
 	err := cmd.RunWith(func(line string, stdout, stderr io.Writer) error {
 		call.Arguments = object{"line": []byte(line)}
-		call.Stdin, call.Stdout, call.Stderr = cmd.Stdin, stdout, stderr
+		call.Stdin = io.MultiReader(&start, cmp.Or[io.Reader](cmd.Stdin, strings.NewReader("")))
+		call.Stdout, call.Stderr = stdout, stderr
 		return g.asUser(ctx, call)
 	})
-	if refusal(err) != "" || errors.Is(err, ErrUnavailable) { // the command has not started
+	// SSH waits for a guest that is rebooting, and explains a refused login.
+	if err != nil && ctx.Err() == nil && start.withdraw() {
 		return g.overSSH(ctx, cmd)
 	}
 	return err
 }
+
+// A startByte is the first input of a command, which guestd waits for before it starts the command.
+// So a call that fails before the byte was read can be repeated.
+type startByte struct{ taken atomic.Bool }
+
+func (s *startByte) Read(p []byte) (int, error) {
+	if s.taken.Swap(true) {
+		return 0, errors.New("the command was withdrawn")
+	}
+	return copy(p, "\n"), io.EOF
+}
+
+// withdraw reports whether the byte is unread, and keeps it from being read.
+func (s *startByte) withdraw() bool { return !s.taken.Swap(true) }
 
 func (g *Guest) overSSH(ctx context.Context, cmd guest.Command) error {
 	client, err := g.SSH(ctx)

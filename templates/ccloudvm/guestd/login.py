@@ -127,6 +127,7 @@ def execute(line: str) -> None:
         raise Failure("guestd cannot follow changes of the login without root", "unprivileged")
     variables = enter()
     worker.request_input()
+    worker.read_exactly(1)  # guestos.startByte
     with suppress(OSError):
         os.chdir(variables["HOME"])
     for ignored in signal.SIGPIPE, signal.SIGXFSZ:  # by Python
