@@ -160,7 +160,7 @@ func (p *binary) bareResume() func() float64 {
 	return func() float64 {
 		ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 		defer cancel()
-		p.onHost(`for port in 0 1 2 3; do mkdir -p "$0/diskport$port"; done`, filepath.Dir(socket))
+		p.onHost(`umask 077; for port in 0 1 2 3; do mkdir -p "$0/diskport$port"; done`, filepath.Dir(socket))
 		begun := time.Now()
 		p.onHost(`qemu-img create -qf qcow2 -F qcow2 -b "$0" "$1"`, layout.Layers().Path(from.Name, layer.DiskFile), layout.Dir(r.Name)+"/disk.qcow2")
 		cmd := exec.CommandContext(ctx, args[0], args[1:]...)

@@ -34,7 +34,7 @@ func (s *supervisor) services() []service {
 		{"docker", s.forwardDocker, 0},
 		{"ports", s.forwardPorts, 500 * time.Millisecond},
 		{"console", s.offerConsole, 30 * time.Second},
-		{"trim", s.trim, 30 * time.Second},
+		{"trim", s.trim, 0},
 	}
 }
 
