@@ -41,6 +41,9 @@ func Run(ctx context.Context, version string, args []string, streams terminal.St
 	known.Values = maps.Clone(hints.Values)
 	known.Values["resume"] = c.completeInstance
 	err := terminal.Execute(ctx, app, args, streams, known)
+	if err != nil && !c.resultOpened {
+		err = c.firstFailure(err, recordRefusal(args, err))
+	}
 	if err != nil {
 		terminal.Report(streams.Err, app.Name, pasteableError{err})
 	}
@@ -52,6 +55,8 @@ type command struct {
 	streams  terminal.Streams
 	output   terminal.Output
 	speaking sync.Mutex // serializes lines of output
+
+	resultOpened bool // `run --rm` writes the file of --result
 }
 
 func (c *command) app(version string) *cli.App {

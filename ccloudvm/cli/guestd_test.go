@@ -105,6 +105,11 @@ func TestDevelopmentVMGuestd(t *testing.T) {
 			t.Errorf("after %s: %s", change, got)
 		}
 	}
+	p.call("", "run", "--", "sh", "-c", "touch /dev/shm/old; sudo reboot") // it may lose its connection
+	p.must("run", "--", "test", "!", "-e", "/dev/shm/old")
+	g, err = m.Enter(t.Context(), "vm")
+	require.NoError(t, err)
+	defer g.Close()
 	require.NoError(t, g.Run(t.Context(), shell("sudo usermod -s /usr/sbin/nologin $USER")))
 	if err := g.Run(t.Context(), shell("true")); !errors.Is(err, guest.ErrShell) {
 		t.Errorf("with a shell that refuses logins: %v", err)

@@ -185,7 +185,8 @@ func whyLost(ctx context.Context, m *instance.Manager, name string, err error) s
 	if !errors.Is(err, guest.ErrLost) {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, endLimit)
+	// The deadline must not cut a question to QEMU short, which would look like a hung QEMU.
+	waiting, cancel := context.WithTimeout(ctx, endLimit)
 	defer cancel()
 	var state ccloudvm.State
 	for {
@@ -195,7 +196,7 @@ func whyLost(ctx context.Context, m *instance.Manager, name string, err error) s
 			state = found.State
 		}
 		select {
-		case <-ctx.Done():
+		case <-waiting.Done():
 			fact, advice := afterLoss(name, state, m.StartCommand(name))
 			return fact + m.Hint(name, advice)
 		case <-time.After(100 * time.Millisecond):

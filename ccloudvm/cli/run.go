@@ -39,7 +39,7 @@ In a "while read" loop, input needs -i. With --rm, NAME is a workload, and the l
 			dashes := slices.Index(words, "--")
 			cmd.Argv, cmd.Stdin = words[dashes+1:], c.input(input || s.tty)
 			if once.on {
-				return c.runOnce(run, m, &once, strings.Join(words[:dashes], ""), cmd, s)
+				return c.hintAtShell(c.runOnce(run, m, &once, strings.Join(words[:dashes], ""), cmd, s), cmd.Argv)
 			}
 			if err := once.checkUnused(run); err != nil {
 				return err
@@ -53,13 +53,18 @@ In a "while read" loop, input needs -i. With --rm, NAME is a workload, and the l
 					return err
 				}
 			}
-			err = c.foreground(run.Context, m, name, cmd, s)
-			if exitCode(err) == notFound && len(cmd.Argv) == 1 && strings.ContainsAny(cmd.Argv[0], " \t") {
-				fmt.Fprintf(c.streams.Err, "ccloudvm: the command is not run by a shell; to run a shell command line, use: ccloudvm run %s -- sh -c %s\n", name, guest.Quote(cmd.Argv[0]))
-			}
-			return err
+			cmd.Patient = true
+			return c.hintAtShell(c.foreground(run.Context, m, name, cmd, s), cmd.Argv)
 		}),
 	}
+}
+
+// hintAtShell returns the outcome of a command, and explains why a command line was not found.
+func (c *command) hintAtShell(outcome error, argv []string) error {
+	if exitCode(outcome) == notFound && len(argv) == 1 && strings.ContainsAny(argv[0], " \t") {
+		fmt.Fprintf(c.streams.Err, "ccloudvm: the command is not run by a shell; to run a shell command line, use: -- sh -c %s\n", guest.Quote(argv[0]))
+	}
+	return outcome
 }
 
 // defaultGrace is how long a command may take to exit after a signal, as in Docker.

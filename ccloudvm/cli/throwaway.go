@@ -56,7 +56,7 @@ func (t *throwaway) flags() []cli.Flag {
 func (t *throwaway) checkUnused(run *cli.Context) error {
 	for _, flag := range t.flags()[1:] {
 		if name := flag.Names()[0]; run.IsSet(name) {
-			return terminal.Usage("--%s is for a throw-away VM; add --rm, or leave it out", name)
+			return terminal.Usage("--%s is for a throw-away VM; leave it out, or use --rm with a workload", name)
 		}
 	}
 	return nil
@@ -101,6 +101,7 @@ const outputLimit = 30 * time.Minute
 
 // runOnce runs a command in a new VM of a workload, or else of the project, and deletes that.
 func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, workload string, cmd guest.Command, s session) (err error) {
+	c.resultOpened = true
 	record, err := openResult(t.result)
 	if err != nil {
 		return err
@@ -219,7 +220,7 @@ func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwa
 	if workload == "" {
 		p, err := project.FindOrDetect(m)
 		if err != nil || p == nil {
-			return cmp.Or(err, terminal.Usage("this directory is no project, so name a workload, and put -- before the command: ccloudvm run --rm %s -- COMMAND", standard))
+			return cmp.Or(err, terminal.Usage("outside a project, --rm needs a workload and then --, as in: ccloudvm run --rm %s -- COMMAND", standard))
 		}
 		defer func() { c.sayNotes(p.Notes()) }()
 		return p.Throwaway(ctx, t.part, t.Options)
@@ -233,7 +234,12 @@ func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwa
 			return err
 		}
 	}
-	return t.Show(func(report instance.Report) (ccloudvm.Instance, error) { return create.Instance(ctx, m, req, report) })
+	err = t.Show(func(report instance.Report) (ccloudvm.Instance, error) { return create.Instance(ctx, m, req, report) })
+	if r, absent := m.Record(workload); absent == nil && errors.Is(err, ccloudvm.ErrNotFound) {
+		return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf(
+			"%s is a VM, and --rm takes a workload: leave out --rm to run the command in %[1]s, or name a workload such as %s", r.Name, standard)}
+	}
+	return err
 }
 
 func (c *command) copyOutputs(ctx context.Context, m *instance.Manager, name, dir string, outputs []output) (failures error) {

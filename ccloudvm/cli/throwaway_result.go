@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -74,4 +75,28 @@ func openResult(path string) (record func(error) error, err error) {
 		}
 		return nil
 	}, nil
+}
+
+// recordRefusal writes the file of --result for a run that has failed before it had parsed its
+// flags. Otherwise the result of an earlier run would remain.
+func recordRefusal(args []string, refusal error) error {
+	if dashes := slices.Index(args, "--"); dashes >= 0 {
+		args = args[:dashes]
+	}
+	if !slices.Contains(args, "--rm") {
+		return nil
+	}
+	path := ""
+	for i, word := range args {
+		if value, found := strings.CutPrefix(word, "--result="); found {
+			path = value
+		} else if i > 0 && args[i-1] == "--result" && !strings.HasPrefix(word, "-") {
+			path = word
+		}
+	}
+	record, err := openResult(path)
+	if err != nil {
+		return err
+	}
+	return record(refusal)
 }

@@ -28,8 +28,8 @@ func TestThrowawayRefusals(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("KEY", "sk-value")
 	for flags, want := range map[string]string{
-		"--rm":                                                      "name a workload",
-		"--keep vm":                                                 "add --rm",
+		"--rm":                                                      "needs a workload",
+		"--keep vm":                                                 "use --rm with a workload",
 		"--rm --copy debian-12":                                     "git init",
 		"--rm --output . debian-12":                                 "a directory of its own",
 		"--rm --output a:/absent/a debian-12":                       "create that directory",
@@ -48,6 +48,18 @@ func TestThrowawayRefusals(t *testing.T) {
 		code, _, said := call(strings.Fields("run " + flags + " -- true")...)
 		if _, left, _ := call("ls", "-f", "{{.name}}"); code != exitInvalid || !strings.Contains(said, want) || strings.Contains(said, "sk-value") || left != "" {
 			t.Errorf("%s: exit code %d, and %q is left: %s", flags, code, left, said)
+		}
+	}
+}
+
+func TestABadFlagReplacesAnEarlierResult(t *testing.T) {
+	home(t)
+	t.Chdir(t.TempDir())
+	for _, flags := range []string{"--result r --timeout 30", "--unknown --result=r", "--result r -e =", "--result r --grace -1s"} {
+		require.NoError(t, os.WriteFile("r", []byte(`{"exit_code":0,"cause":"command"}`), 0o600))
+		code, _, _ := call(strings.Fields("run --rm " + flags + " debian-12 -- true --result other")...)
+		if text, _ := os.ReadFile("r"); code == 0 || !strings.HasPrefix(string(text), fmt.Sprintf(`{"exit_code":%d,"cause":"ccloudvm"`, code)) {
+			t.Errorf("%s: exit code %d, and the result is %s", flags, code, text)
 		}
 	}
 }

@@ -45,6 +45,10 @@ type Command struct {
 
 	// Grace is how long Run still passes on the output of a command after it has sent SIGTERM.
 	Grace time.Duration
+
+	// Patient commands wait for the next boot if the guest has just been told to reboot. Over SSH
+	// all do, because sshd has stopped before a login is complete.
+	Patient bool
 }
 
 // ExitError reports that the program exited with a non-zero status.

@@ -72,7 +72,7 @@ func (g *Guest) run(ctx context.Context, cmd guest.Command, call guestd.Call) er
 	}
 	var start startByte
 	err := cmd.RunWith(func(line string, stdout, stderr io.Writer) error {
-		call.Arguments = object{"line": []byte(line)}
+		call.Arguments = object{"line": []byte(line), "patient": cmd.Patient}
 		call.Stdin = io.MultiReader(&start, cmp.Or[io.Reader](cmd.Stdin, strings.NewReader("")))
 		call.Stdout, call.Stderr = stdout, stderr
 		return g.asUser(ctx, call)

@@ -9,6 +9,7 @@ import os
 import re
 import resource
 import signal
+import time
 from contextlib import contextmanager, suppress
 from typing import Any, Dict, Iterator, List
 
@@ -25,6 +26,7 @@ SOURCES = """/etc/passwd /etc/group /etc/environment /etc/default/locale /etc/lo
     /etc/nologin /run/nologin""".split()
 HOME_SOURCES = ".bashrc .zshenv .config/fish/config.fish .pam_environment .ssh/environment".split()
 SOURCE_DIRECTORIES = ["/etc/security/limits.d", "/etc/ssh/sshd_config.d"]
+BUSY_INIT_SECONDS = 5
 LIMITS = 16  # RLIM_NLIMITS
 KEYCTL_JOIN_SESSION_KEYRING, KEYCTL_LINK, SESSION_KEYRING, USER_KEYRING = 1, 8, -3, -4
 PLAIN_ASSIGNMENT = re.compile(r"""(\w+)=(["'])([^#\\"']*)\2""")
@@ -121,10 +123,19 @@ def enter() -> Dict[str, str]:
     return dict(login["variables"])
 
 
-def execute(line: str) -> None:
+def await_idle_init() -> None:
+    """`reboot` returns before systemd has ended guestd. Until it has, systemd does not sleep."""
+    deadline = time.monotonic() + BUSY_INIT_SECONDS
+    while ") S " not in files.read("/proc/1/stat") and time.monotonic() < deadline:
+        time.sleep(0.01)
+
+
+def execute(line: str, patient: bool = False) -> None:
     """Replaces this process with the user's shell, which runs a line that is given in base64."""
     if not privileged:
         raise Failure("guestd cannot follow changes of the login without root", "unprivileged")
+    if patient:
+        await_idle_init()
     variables = enter()
     worker.request_input()
     worker.read_exactly(1)  # guestos.startByte
