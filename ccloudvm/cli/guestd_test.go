@@ -110,6 +110,8 @@ func TestDevelopmentVMGuestd(t *testing.T) {
 	g, err = m.Enter(t.Context(), "vm")
 	require.NoError(t, err)
 	defer g.Close()
+	_, err = g.Guestd(t.Context()) // otherwise it uses one SSH connection
+	require.NoError(t, err)
 	require.NoError(t, g.Run(t.Context(), shell("sudo usermod -s /usr/sbin/nologin $USER")))
 	if err := g.Run(t.Context(), shell("true")); !errors.Is(err, guest.ErrShell) {
 		t.Errorf("with a shell that refuses logins: %v", err)

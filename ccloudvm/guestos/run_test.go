@@ -32,7 +32,7 @@ func dyingGuestd(link net.Conn, starts bool) {
 	io.WriteString(link, magic)
 	io.CopyN(link, link, 16)
 	link.Write(make([]byte, guestd.VersionSize))
-	until("\"}\n")
+	until("}\n") // the end of the arguments
 	if starts {
 		io.WriteString(link, "R\x00\x00\x00\x01\x00\x01 \n")
 		until("\x00\x01\n\n")
