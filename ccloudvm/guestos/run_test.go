@@ -16,8 +16,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// dyingGuestd greets the host and takes a command. It hangs up at once, or after it has asked for the
-// command's input and got the first byte.
+// dyingGuestd greets the host and takes a command. It hangs up at once, or after it has asked for
+// the command's input and got the first byte.
 func dyingGuestd(link net.Conn, starts bool) {
 	defer link.Close()
 	until := func(mark string) {
