@@ -44,6 +44,8 @@ func TestDevelopmentVMGuestd(t *testing.T) {
 	p := build(t)
 	t.Cleanup(func() { p.call("", "delete", "--all") })
 	p.must("create", "debian-12", "--name", "first")
+	p.call("", "run", "--", "sh", "-c", "touch /dev/shm/old; sudo reboot") // it may lose its connection
+	p.must("run", "--", "test", "!", "-e", "/dev/shm/old")                 // it waits for the boot
 	p.must("delete", "first")
 	p.must("create", "debian-12", "--name", "vm") // its proxy exceptions differ from the snapshot's
 	m := &instance.Manager{Layout: state.Layout{State: filepath.Join(p.home, "ccloudvm")}, Log: slog.New(slog.DiscardHandler)}
@@ -105,13 +107,6 @@ func TestDevelopmentVMGuestd(t *testing.T) {
 			t.Errorf("after %s: %s", change, got)
 		}
 	}
-	p.call("", "run", "--", "sh", "-c", "touch /dev/shm/old; sudo reboot") // it may lose its connection
-	p.must("run", "--", "test", "!", "-e", "/dev/shm/old")
-	g, err = m.Enter(t.Context(), "vm")
-	require.NoError(t, err)
-	defer g.Close()
-	_, err = g.Guestd(t.Context()) // otherwise it uses one SSH connection
-	require.NoError(t, err)
 	require.NoError(t, g.Run(t.Context(), shell("sudo usermod -s /usr/sbin/nologin $USER")))
 	if err := g.Run(t.Context(), shell("true")); !errors.Is(err, guest.ErrShell) {
 		t.Errorf("with a shell that refuses logins: %v", err)
