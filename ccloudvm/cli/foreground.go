@@ -25,6 +25,7 @@ func (c *command) foreground(ctx context.Context, m *instance.Manager, name stri
 	if err := checkNotPassed(cmd.Env, r.Secrets); err != nil {
 		return err
 	}
+	m.NoteVisit(name)
 	m.AwaitFileEvents(ctx, name)
 	s.prepare = func(g *guestos.Guest) {
 		if restored, err := project.RestoreGuestOnly(ctx, g, r); err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
-	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 )
 
@@ -62,7 +60,7 @@ func (c *creation) layered(ctx context.Context, setUp func(context.Context) erro
 	if err != nil {
 		return err
 	}
-	return c.draft.PerInstance(ctx, c.phases.pass)
+	return c.reusingInstall(ctx, func() error { return c.draft.PerInstance(ctx, c.phases.pass) })
 }
 
 // fromLayer starts the instance from a layer, if there is one. If the RAM snapshot fails it boots
@@ -76,7 +74,11 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 	if from == nil || err != nil {
 		return anew, err
 	}
-	c.phases.say(instance.Remark, "using a cached set-up (created %s); --fresh runs the set-up again", humanize.Time(from.SetUp))
+	what := "set-up"
+	if from.Install != nil {
+		what = "set-up with dependencies"
+	}
+	c.phases.say(instance.Remark, "using a cached %s (created %s); --fresh runs the set-up again", what, humanize.Time(from.SetUp))
 	for _, way := range []struct {
 		origin
 		phase string
@@ -103,6 +105,11 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 		c.phases.say(instance.PhaseNote, "cannot start from the cache: %v", err)
 		if err := c.giveUpLayer(ctx, from, way.origin, err); err != nil {
 			return anew, err
+		}
+		if from.Install != nil { // booted, its disk would be cached as a set-up
+			c.request.Install = nil
+			r.Layer, r.MachineID = "", ""
+			return c.fromLayer(ctx, key)
 		}
 	}
 	r.Layer, r.MachineID = "", ""
@@ -142,11 +149,16 @@ func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Laye
 	}
 	valid := c.validLayers(ctx, key) // too slow to do under the lock
 	err = c.Disks().WithLayers(ctx, func(store layer.Store) error {
-		layers := slices.DeleteFunc(store.Usable(), func(l layer.Layer) bool { return !slices.Contains(valid, l.Name) })
+		usable := store.Usable()
+		layers := slices.DeleteFunc(slices.Clone(usable), func(l layer.Layer) bool { return !slices.Contains(valid, l.Name) })
 		if from = layer.Choose(layers, key, shape, r.Spec.VM.DiskGiB); from == nil {
 			return nil
 		}
-		r.Layer, fits = from.Name, from.Fits(shape, r.Spec.VM.DiskGiB) && !namesItself(c.userData, r.Name)
+		wakes := !namesItself(c.userData, r.Name)
+		if install := c.request.Install; install != nil && wakes {
+			from = cmp.Or(install.Choose(usable, from, shape, r.Spec.VM.DiskGiB), from)
+		}
+		r.Layer, fits = from.Name, wakes && from.Fits(shape, r.Spec.VM.DiskGiB)
 		from.Used = time.Now()
 		return errors.Join(store.Save(from), c.draft.Save())
 	})
@@ -204,7 +216,7 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	c.phases.say(instance.PhaseNote, "%s", run.Accelerator.Reason)
 	r, g := c.record, c.draft.Guest(run.Stretch(wakeLimit))
 	defer g.Close()
-	identity := guestos.Identity{Name: r.Name, MachineID: r.MachineID, Instance: r.UUID, HostKey: c.host, RenewLease: from.Memory.Lease != leaseOf(r)}
+	identity := guestos.Identity{Name: r.Name, MachineID: r.MachineID, Instance: r.UUID, HostKey: c.host, RenewLease: from.Memory.Lease != instance.Lease(r)}
 	if err := g.Wake(limited, identity); err != nil {
 		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v", err)
 	}
@@ -227,8 +239,6 @@ func (c *creation) followHost(ctx context.Context) error {
 	return nil
 }
 
-func leaseOf(r *state.Record) string { return fmt.Sprint(r.SearchDomains) }
-
 // giveUpLayer stops a machine that failed to start from a layer. An unusable RAM snapshot is no
 // longer offered, nor is a layer that does not boot.
 func (c *creation) giveUpLayer(ctx context.Context, from *layer.Layer, how origin, cause error) error {
@@ -237,7 +247,7 @@ func (c *creation) giveUpLayer(ctx context.Context, from *layer.Layer, how origi
 	}
 	switch {
 	case how == woken:
-		from.Memory = nil
+		from.Memory, from.Ready = nil, from.Install == nil
 	case errors.Is(cause, ccloudvm.ErrHost): // not the layer's fault
 		return nil
 	default:

@@ -106,7 +106,7 @@ func (c *creation) beginLayer(ctx context.Context, key string, inputs []layer.In
 		return nil, err
 	}
 	if c.draft.RoomForMemory() && shape != "" {
-		l.Memory = &layer.Memory{Shape: shape, Accelerator: run.Accelerator, Lease: leaseOf(r)}
+		l.Memory = &layer.Memory{Shape: shape, Accelerator: run.Accelerator, Lease: instance.Lease(r)}
 	}
 	err = c.Disks().WithLayers(ctx, func(layer.Store) error {
 		same := slices.DeleteFunc(c.Layout.Layers().Usable(), func(other layer.Layer) bool { return !slices.Equal(other.Inputs, inputs) })

@@ -122,3 +122,20 @@ func CopyDisk(ctx context.Context, l state.Layout, r *state.Record, to string) e
 	_, err = qemuImg(ctx, append(args, "--", top.path, to)...)
 	return err
 }
+
+// CopySnapshot writes an internal snapshot of an instance's disk to a new layer. The instance may
+// be running, because a snapshot's clusters do not change. l.Below is the instance's layer, or one
+// further down; the new layer then includes the data of those in between.
+func (s Store) CopySnapshot(ctx context.Context, r *state.Record, snapshot string, l *layer.Layer) error {
+	to := s.Layout.Layers().Path(l.Name, layer.DiskFile)
+	backing, format := s.Layout.Below(r)
+	_, err := qemuImg(ctx, "convert", "-U", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", "-l", "snapshot.name="+snapshot,
+		"-B", backing, "-F", format, "--", s.Layout.File(r.Name, state.DiskFile), to)
+	if err == nil && l.Below != r.Layer {
+		_, err = qemuImg(ctx, "rebase", "-t", "writeback", "-f", "qcow2", "-b", s.Layout.Layers().Path(l.Below, layer.DiskFile), "-F", "qcow2", "--", to)
+	}
+	if err != nil {
+		return err
+	}
+	return os.Chmod(to, 0o400)
+}

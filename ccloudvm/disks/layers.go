@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
@@ -32,6 +33,11 @@ func (s Store) layerUsers(names []string, layers []layer.Layer) (map[string][]st
 			users[at] = append(users[at], name)
 		}
 	}
+	for _, l := range layers {
+		if len(users[l.Name]) == 0 && s.Layout.Layers().Making(l) {
+			users[l.Name] = []string{"(being saved)"}
+		}
+	}
 	return users, nil
 }
 
@@ -52,12 +58,12 @@ func (s Store) SweepLayers(ctx context.Context) error {
 	})
 }
 
-// SplitMemory moves the main RAM out of a new layer's snapshot, so that VMs can map it. After an
+// SplitMemory moves the main RAM out of the RAM snapshot in dir, so that VMs can map it. After an
 // error, the snapshot is unchanged.
-func (s Store) SplitMemory(ctx context.Context, l *layer.Layer) (err error) {
+func SplitMemory(ctx context.Context, dir string, memory *layer.Memory) (err error) {
 	var files [3]*os.File
 	for i, name := range []string{layer.MemoryFile, layer.DevicesFile, layer.RAMFile} {
-		path := s.Layout.Layers().Path(l.Name, name)
+		path := filepath.Join(dir, name)
 		if files[i], err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 			return err
 		}
@@ -73,6 +79,6 @@ func (s Store) SplitMemory(ctx context.Context, l *layer.Layer) (err error) {
 	if err := errors.Join(qemu.SplitRAM(ctx, devices, ram, whole), ram.Sync(), devices.Sync()); err != nil {
 		return err
 	}
-	l.Memory.RAMBytes, err = ram.Seek(0, io.SeekEnd)
+	memory.RAMBytes, err = ram.Seek(0, io.SeekEnd)
 	return err
 }

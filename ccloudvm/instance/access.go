@@ -42,6 +42,9 @@ func (m *Manager) enterable(ctx context.Context, name string) (*state.Record, ti
 		return nil, 0, err
 	}
 	m.replaceSupervisor(ctx, r)
+	if err := m.awaitCheckpoint(ctx, r); err != nil {
+		return nil, 0, err
+	}
 	limit := run.Stretch(state.SSHLimit)
 	if !run.Woken && run.Accepted.IsZero() { // it may still be waiting for its network
 		limit += max(0, state.OnlineTimer-time.Since(run.Started)).Round(time.Second)

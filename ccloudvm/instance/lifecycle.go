@@ -88,6 +88,9 @@ func (m *Manager) FinishStart(ctx context.Context, name string, report Report) e
 		return err
 	}
 	defer held.Release()
+	if _, err := m.mend(ctx, r); err != nil {
+		return err
+	}
 	run, _ := m.Layout.Run(name) // without run.json, the time limits for KVM apply
 	report.say(PhaseBegins, "boot")
 	if err := m.afterLaunch(ctx, r, run, true, report); err != nil {
@@ -139,6 +142,10 @@ func (m *Manager) clearAway(ctx context.Context, name string) (running bool, err
 
 // resume continues a paused instance, and gives a running one a new supervisor if it lost its own.
 func (m *Manager) resume(ctx context.Context, r *state.Record) (ccloudvm.Instance, error) {
+	mended, err := m.mend(ctx, r)
+	if err != nil {
+		return ccloudvm.Instance{}, err
+	}
 	status, err := m.askStatus(ctx, r.Name, state.CommandSocket)
 	supervised := state.Held(m.Layout.File(r.Name, state.SupervisorLockFile))
 	switch {
@@ -157,7 +164,7 @@ func (m *Manager) resume(ctx context.Context, r *state.Record) (ccloudvm.Instanc
 		if err := m.adopt(ctx, r.Name); err != nil {
 			return ccloudvm.Instance{}, err
 		}
-	default:
+	case !mended:
 		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: r.Name + " is already running"}
 	}
 	return m.Get(ctx, r.Name)
@@ -258,6 +265,9 @@ func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (q
 
 // shutDown is Stop for an instance that is locked and not suspended.
 func (m *Manager) shutDown(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
+	if r, err := m.Layout.Load(name); err == nil {
+		_, _ = m.mend(ctx, r) // a guest that stays paused loses its power
+	}
 	off := false
 	if monitor, err := qemu.Dial(context.WithoutCancel(ctx), m.Layout.Socket(name, state.CommandSocket)); err == nil {
 		off = m.awaitPowerOff(ctx, monitor, name, limit)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -53,13 +54,14 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 			}
 		}
 	}
-	if err == nil && l.Memory != nil {
-		if d.keepMemory(ctx, l, monitor) != nil {
-			l.Memory = nil
-			os.Remove(d.m.Layout.Layers().Path(l.Name, layer.MemoryFile))
-		}
+	dir := d.m.Layout.Layers().Path(l.Name)
+	saved := err == nil && l.Memory != nil && d.saveRAM(ctx, monitor, dir, l.Memory) == nil
+	lost = d.proceed(ctx, monitor)
+	if !saved || d.finishRAM(ctx, dir, l.Memory) != nil {
+		l.Memory = nil
+		os.Remove(filepath.Join(dir, layer.MemoryFile))
 	}
-	return d.afterSeal(ctx, monitor), err
+	return lost, err
 }
 
 // prepareSnapshot leaves the guest idle, with a guestd that can run commands without a login.
@@ -78,8 +80,8 @@ func (d *Draft) prepareSnapshot(ctx context.Context) error {
 	return g.Settle(ctx, run.Stretch(500*time.Millisecond))
 }
 
-// afterSeal continues the guest and mounts its shares again, whether or not there is a layer.
-func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
+// proceed continues the guest and mounts its shares again, whether or not there is a layer.
+func (d *Draft) proceed(ctx context.Context, monitor *qemu.Monitor) error {
 	r := d.Record
 	run, _ := d.m.Layout.Run(r.Name) // without notes, the limit is that of KVM
 	limit := run.Stretch(state.SSHLimit + settingsLimit)
@@ -88,7 +90,7 @@ func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	if err := monitor.Continue(ctx); err != nil {
 		return err
 	}
-	monitor.Close() // QEMU serves one g on a socket, and share needs it
+	monitor.Close() // QEMU serves one client on a socket, and share needs it
 	if len(mountPoints(r.Shares)) == 0 {
 		return nil
 	}
@@ -100,30 +102,33 @@ func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	return d.m.share(ctx, g, r, nil)
 }
 
-// keepMemory saves the paused guest's RAM in the layer.
-func (d *Draft) keepMemory(ctx context.Context, l *layer.Layer, monitor *qemu.Monitor) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, state.StateLimit(d.Record.Spec.VM.MemMiB))
+// saveRAM saves the paused guest's RAM in a directory, and describes it in memory.
+func (d *Draft) saveRAM(ctx context.Context, monitor *qemu.Monitor, dir string, memory *layer.Memory) (err error) {
+	r := d.m.Layout.AsStarted(d.Record)
+	ctx, cancel := context.WithTimeout(ctx, state.StateLimit(r.Spec.VM.MemMiB))
 	defer cancel()
-	if l.Memory.Machine, err = monitor.MachineType(ctx); err != nil {
+	if memory.Machine, err = monitor.MachineType(ctx); err != nil {
 		return err
 	}
-	if l.Memory.Features, err = supervisor.HostFeatures(ctx, monitor, l.Memory.Accelerator); err != nil {
+	if memory.Features, err = supervisor.HostFeatures(ctx, monitor, memory.Accelerator); err != nil {
 		return err
 	}
-	file, err := os.OpenFile(d.m.Layout.Layers().Path(l.Name, layer.MemoryFile), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	file, err := os.OpenFile(filepath.Join(dir, layer.MemoryFile), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(supervisor.SaveState(ctx, d.m.Layout, monitor, d.Record, file), file.Close()); err != nil {
-		return err
-	}
-	if !d.Record.UsesVirtiofs() { // its RAM is shared with virtiofsd
-		if err := d.m.Disks().SplitMemory(ctx, l); err != nil {
+	return errors.Join(supervisor.SaveState(ctx, d.m.Layout, monitor, r, file), file.Close())
+}
+
+// finishRAM does the part of saving for which the guest need not be paused.
+func (d *Draft) finishRAM(ctx context.Context, dir string, memory *layer.Memory) error {
+	if !d.m.Layout.AsStarted(d.Record).UsesVirtiofs() { // its RAM is shared with virtiofsd
+		if err := disks.SplitMemory(ctx, dir, memory); err != nil {
 			d.m.Log.Debug("VMs will copy the RAM snapshot instead of mapping it", "err", err)
 		}
 	}
-	now, err := layer.StateOf(d.m.Layout.Layers().Path(l.Name, l.Memory.File()))
-	l.Memory.Bytes = now.Bytes
+	now, err := layer.StateOf(filepath.Join(dir, memory.File()))
+	memory.Bytes = now.Bytes
 	return err
 }
 

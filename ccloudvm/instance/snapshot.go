@@ -34,7 +34,9 @@ func (m *Manager) Snapshots(ctx context.Context, name string) ([]Snapshot, error
 	}
 	list := []Snapshot{}
 	for _, s := range info.Snapshots {
-		list = append(list, Snapshot{s.Name, time.Unix(s.Seconds, 0)})
+		if s.Name != scratchSnapshot {
+			list = append(list, Snapshot{s.Name, time.Unix(s.Seconds, 0)})
+		}
 	}
 	return list, nil
 }
@@ -220,6 +222,9 @@ func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *st
 	}
 	var monitor *qemu.Monitor
 	if running {
+		if _, err := m.mend(ctx, r); err != nil {
+			return err
+		}
 		if monitor, err = qemu.Dial(ctx, m.Layout.Socket(name, state.CommandSocket)); err != nil {
 			return ccloudvm.HostError("QEMU is not responding", err)
 		}

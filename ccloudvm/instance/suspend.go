@@ -26,6 +26,9 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 	if _, suspended := m.Layout.Suspension(name); suspended {
 		return nil
 	}
+	if _, err := m.mend(ctx, r); err != nil {
+		return err
+	}
 	started := m.Layout.AsStarted(r)
 	status, err := m.askStatus(ctx, name, state.CommandSocket)
 	if !r.Complete || err != nil || status != qemu.Running && status != qemu.Paused {

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -44,12 +43,16 @@ type Layer struct {
 	DiskGiB   int         `json:"disk_gib"`
 	Memory    *Memory     `json:"memory,omitempty"`
 	Inputs    []Input     `json:"inputs,omitempty"`
+	// Install is set if the layer adds a project's dependencies to the set-up below it.
+	Install *Install `json:"install,omitempty"`
 	// SetUp is when the set-up ran. A layer on top of another one inherits it.
 	SetUp   time.Time `json:"set_up,omitzero"`
 	Created time.Time `json:"created"`
 	Used    time.Time `json:"used"` // when an instance last started from it
 
 	Name string `json:"-"` // of its directory
+
+	bytes int64 // on the host's disk; only Sweep sets it
 }
 
 // Memory describes a layer's RAM snapshot: the machine that it fits.
@@ -76,9 +79,6 @@ func (m *Memory) File() string {
 
 // Version is part of every key, so new instances never use layers of another version.
 const Version = 2
-
-// idleLayers is the number of unused layers that are kept.
-const idleLayers = 5
 
 // FileState identifies a version of a file.
 type FileState struct {
@@ -217,50 +217,21 @@ func Choose(layers []Layer, key, shape string, diskGiB int) (best *Layer) {
 	return best
 }
 
+// Making reports whether a process is still making the layer.
+func (s Store) Making(l Layer) bool {
+	if l.Ready {
+		return false
+	}
+	key, _, _ := strings.Cut(l.Name, "-")
+	probe := flock.New(s.Path(key+".lock"), flock.SetFlag(os.O_RDONLY))
+	defer probe.Close()
+	free, err := probe.TryRLock()
+	return !free && err == nil
+}
+
 // Fits reports whether a machine can resume from the layer's RAM snapshot.
 func (l *Layer) Fits(shape string, diskGiB int) bool {
 	return l.Memory != nil && shape != "" && l.Memory.Shape == shape && l.DiskGiB == diskGiB
-}
-
-// superfluous returns the unused layers that are not ready, are superseded, or are not among the
-// keep most recently used.
-func superfluous(layers []Layer, users map[string][]string, keep int) (names []string) {
-	kept := map[string]bool{}
-	byName := map[string]Layer{}
-	for _, l := range layers {
-		byName[l.Name] = l
-	}
-	hold := func(l Layer) {
-		for at, found := l, true; found && !kept[at.Name]; at, found = byName[at.Below] {
-			kept[at.Name] = true
-		}
-	}
-	lastFirst := slices.SortedFunc(slices.Values(layers), func(a, b Layer) int { return b.Used.Compare(a.Used) })
-	type place struct{ key, shape, sources string }
-	taken := map[place]bool{}
-	idle := 0
-	for _, l := range lastFirst {
-		at := place{key: l.Key, sources: l.sources()}
-		if l.Memory != nil {
-			at.shape = l.Memory.Shape
-		}
-		switch {
-		case len(users[l.Name]) > 0:
-			hold(l)
-		case !l.Ready || taken[at] || idle == keep:
-			continue
-		default:
-			idle++
-			hold(l)
-		}
-		taken[at] = taken[at] || l.Ready
-	}
-	for _, l := range layers {
-		if !kept[l.Name] {
-			names = append(names, l.Name)
-		}
-	}
-	return names
 }
 
 // Digest returns a short hash of values that can be encoded as JSON.
@@ -271,13 +242,4 @@ func Digest(parts ...any) (string, error) {
 	}
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:16]), nil
-}
-
-// Sweep removes the layers that are no longer worth keeping. users lists the instances that need
-// each layer.
-func (s Store) Sweep(users map[string][]string) (err error) {
-	for _, name := range superfluous(s.List(), users, idleLayers) {
-		err = errors.Join(err, s.Remove(name))
-	}
-	return err
 }

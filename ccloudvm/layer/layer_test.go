@@ -60,7 +60,7 @@ func TestProjectsKeepTheirLayers(t *testing.T) {
 		l.Inputs = []Input{{Path: path, Guest: "/src", Fingerprint: name}}
 		return l
 	}
-	got := superfluous([]Layer{of("a-before", 1, "/a"), of("b", 2, "/b"), of("a-edited", 3, "/a")}, nil, idleLayers)
+	got := superfluous([]Layer{of("a-before", 1, "/a"), of("b", 2, "/b"), of("a-edited", 3, "/a")}, nil, idleLimits)
 	if !slices.Equal(got, []string{"a-before"}) {
 		t.Errorf("to remove: %q", got)
 	}
@@ -76,7 +76,7 @@ func TestSuperfluous(t *testing.T) {
 		aLayer("used", "b", 1, ""), halfMade, making,
 		aLayer("long-ago", "c", 3, ""), aLayer("lately", "d", 7, ""),
 	}
-	got := superfluous(layers, map[string][]string{"used": {"vm"}, "making": {"vm2"}}, 3)
+	got := superfluous(layers, map[string][]string{"used": {"vm"}, "making": {"vm2"}}, limits{setUps: 3})
 	if diff := cmp.Diff([]string{"before", "half", "long-ago"}, got); diff != "" {
 		t.Errorf("to remove (-want +got):\n%s", diff)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guestd"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -38,6 +39,7 @@ type VM struct {
 	ports    []int         // on which the new servers and containers listen
 
 	throwaway bool
+	install   *layer.Install // set if the VM is new, and its install commands are to be cached
 }
 
 func newVM(i ccloudvm.Instance, m machine, booted bool) VM {

@@ -55,6 +55,7 @@ func (p *Project) Throwaway(ctx context.Context, name string, o Options) (err er
 	if err := flags.Apply(m.Workload, p.m.Caller.Workspace(ctx).User); err != nil {
 		return err
 	}
+	o.Request.Install = p.install(m, o)
 	r, err := p.create(ctx, nil, m, o)
 	if err != nil {
 		return err
@@ -65,7 +66,7 @@ func (p *Project) Throwaway(ctx context.Context, name string, o Options) (err er
 	}
 	made := newVM(i, m, true)
 	made.commands = slices.DeleteFunc(made.commands, func(c command) bool { return c.server != "" })
-	made.throwaway = true
+	made.throwaway, made.install = true, o.Request.Install
 	if len(made.commands) == 0 {
 		return nil
 	}

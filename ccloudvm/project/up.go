@@ -200,12 +200,21 @@ func (p *Project) runCommands(ctx context.Context, vm *VM, m machine, hosts []st
 		}
 	}
 	p.m.AwaitFileEvents(ctx, vm.Name)
-	if err := vm.run(ctx, m.link.Binds, o); !errors.Is(err, errUnbound) {
-		return err
+	run := func(vm *VM) error {
+		if err := vm.run(ctx, m.link.Binds, o); !errors.Is(err, errUnbound) {
+			return err
+		}
+		o.Say("%s: mounting the guest_only directories again", vm.Name)
+		if err := p.equip(ctx, vm, nil, o); err != nil {
+			return err
+		}
+		return vm.run(ctx, nil, o)
 	}
-	o.Say("%s: mounting the guest_only directories again", vm.Name)
-	if err := p.equip(ctx, vm, nil, o); err != nil {
-		return err
+	if vm.install != nil {
+		if err := p.runInstall(ctx, vm, m, o, run); err != nil || len(vm.commands) == 0 {
+			return err
+		}
+		p.m.AwaitFileEvents(ctx, vm.Name)
 	}
-	return vm.run(ctx, nil, o)
+	return run(vm)
 }

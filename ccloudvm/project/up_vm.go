@@ -19,6 +19,9 @@ import (
 func (p *Project) bringUp(ctx context.Context, m machine, o Options) (r *state.Record, vm VM, err error) {
 	r = p.vm(m.Name)
 	fresh := r == nil || !r.Complete
+	if r == nil { // the user may have worked in an unfinished VM
+		o.Request.Install = p.install(m, o)
+	}
 	if fresh {
 		if r, err = p.create(ctx, r, m, o); err != nil {
 			return nil, vm, err
@@ -48,6 +51,7 @@ func (p *Project) bringUp(ctx context.Context, m machine, o Options) (r *state.R
 		return nil, vm, err
 	}
 	vm = newVM(i, m, booted || fresh)
+	vm.install = o.Request.Install
 	if r.Spec.Tools != nil && !booted && !fresh { // the user may have set a mirror after a failure
 		if err := p.m.FollowChanges(ctx, r, func(e instance.Event) { o.Say("%s", e.Text) }); err != nil {
 			return nil, vm, err

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // This file reads git's layout itself, because git would run programs that a guest has configured.
@@ -32,6 +34,51 @@ func findWorkTree(dir string) workTree {
 		return workTree{top: dir, common: filepath.Join(dir, ".git")}
 	}
 	return workTree{}
+}
+
+// A checkout is what a work tree has checked out.
+type checkout struct {
+	top string
+	// id is the repository's path and origin. A later clone of the same origin at that path has the
+	// same id, and a repository elsewhere cannot claim it.
+	id string
+	// branch is a ref, or a commit if HEAD is detached. defaultBranch is a ref, or "" if it is
+	// unclear.
+	branch, defaultBranch string
+}
+
+var originURL = lazyregexp.New(`(?m)^\[remote "origin"\]\n(?:[^\[].*\n)*?\s*url = (.*)`)
+
+// identify reads the work tree's checkout, which is zero outside a repository. known is false if
+// the branch cannot be read, as in a submodule or with reftable.
+func (w workTree) identify() (_ checkout, known bool) {
+	if w.top == "" {
+		return checkout{}, true
+	}
+	// The guest can rewrite .git, so the repository must name this worktree in turn.
+	if w.own != "" && pathIn(w.own, "gitdir", "") != filepath.Join(w.top, ".git") {
+		return checkout{}, false
+	}
+	c := checkout{top: w.top, id: w.common}
+	if found := originURL.FindStringSubmatch(readIn(w.common, "config")); found != nil {
+		c.id += " " + found[1]
+	} else {
+		c.id += " " + identify(w.common)
+	}
+	c.branch = strings.TrimPrefix(strings.TrimSpace(readIn(cmp.Or(w.own, w.common), "HEAD")), "ref: ")
+	exists := func(ref string) bool {
+		return readIn(w.common, ref) != "" || strings.Contains(readIn(w.common, "packed-refs"), " "+ref+"\n")
+	}
+	const main, master = "refs/heads/main", "refs/heads/master"
+	switch name, found := strings.CutPrefix(readIn(w.common, "refs/remotes/origin/HEAD"), "ref: refs/remotes/origin/"); {
+	case found:
+		c.defaultBranch = "refs/heads/" + strings.TrimSpace(name)
+	case !exists(master):
+		c.defaultBranch = main
+	case !exists(main):
+		c.defaultBranch = master
+	}
+	return c, c.branch != "" && c.branch != "refs/heads/.invalid"
 }
 
 // pathIn returns the path that follows a prefix in a file of dir, or "".

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -138,4 +139,20 @@ func (m *Monitor) MachineType(ctx context.Context) (string, error) {
 	var name string
 	err := m.Execute(ctx, "qom-get", map[string]any{"path": "/machine", "property": "type"}, &name)
 	return strings.TrimSuffix(name, "-machine"), err
+}
+
+// AbortSave ends a [Monitor.Save] that may still be in progress, so that the machine can continue.
+func (m *Monitor) AbortSave(ctx context.Context) error {
+	for try := 0; ; try++ {
+		var progress struct{ Status string }
+		if err := m.Execute(ctx, "query-migrate", nil, &progress); err != nil {
+			return err
+		}
+		if slices.Contains([]string{"", "none", "completed", "failed", "cancelled"}, progress.Status) {
+			return nil
+		}
+		if err := errors.Join(m.Execute(ctx, "migrate_cancel", nil, nil), wait.Sleep(ctx, wait.Backoff(time.Millisecond, stateEvery, try))); err != nil {
+			return err
+		}
+	}
 }

@@ -48,6 +48,8 @@ import (
 //	    ssh.config known_hosts   for OpenSSH and editors
 //	    memory suspended.json    the saved state of a suspended guest (Suspension)
 //	    ram                      the main RAM of that state, if it is a layer's and split
+//	    checkpointing            exists while a checkpoint has the guest paused or unmounted
+//	    visited                  exists once the user has run a command in the guest
 //	    qemu.*                   package qemu's notes about the process
 //
 // Sockets have short paths of their own (qemu.SocketDir), and those of networks lie beside them
@@ -71,6 +73,8 @@ const (
 	MemoryFile         = "memory"
 	RAMFile            = "ram"
 	SuspendedFile      = "suspended.json"
+	VisitedFile        = "visited"
+	CheckpointFile     = "checkpointing"
 
 	SuperviseSocket = "supervise.qmp"
 	CommandSocket   = "command.qmp"

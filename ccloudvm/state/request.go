@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
@@ -32,6 +33,8 @@ type CreateRequest struct {
 	// A project's instance is made from Loaded, which the user has consented to. No file is read.
 	Loaded  *workload.Workload `json:"-"`
 	Project *Project           `json:"-"`
+	// Install, if set, lets the instance start from a layer with the project's dependencies.
+	Install *layer.Install `json:"-"`
 	// Copy is the top of a git checkout. The guest gets a clone of it, and no writable mount.
 	Copy      string     `json:",omitempty"`
 	Throwaway *Throwaway `json:"-"`

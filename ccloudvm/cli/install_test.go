@@ -1,0 +1,101 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// installing is a project whose install logs the branches that it has run on. It is slow only when
+// the lock file has changed.
+const installing = `version: 1
+inherits: debian-12
+project:
+  guest_only: [deps, .venv]
+  up:
+    - mkdir -p deps .venv; cat branch >> deps/log; cat branch >> .venv/pyvenv.cfg
+    - cmp -s uv.lock deps/lock || { sleep 6; cp uv.lock deps/lock; }
+`
+
+// TestDevelopmentVMInstalls follows the cached installs of a project through branches, worktrees
+// and lock files.
+func TestDevelopmentVMInstalls(t *testing.T) {
+	require.Slow(t)
+	require.Command(t, "git")
+	for name, flags := range map[string][]string{"mount": nil, "copy": {"--copy"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := build(t)
+			t.Cleanup(func() { p.call("", "delete", "--all", "--force") })
+			p.dir = t.TempDir()
+			const commit = `; git add -A; git -c user.name=a -c user.email=a@example.com commit -qm next`
+			p.onHost(`git init -qb main app; cd app; printf %s "$0" > ccloudvm.yaml; echo main > branch; echo 1 > uv.lock
+printf 'deps\n.venv\n' > .gitignore; touch removed`+commit, installing)
+			main := filepath.Join(p.dir, "app")
+			p.dir = main
+			sees := func(want string, caches bool, more ...string) {
+				t.Helper()
+				args := append(append([]string{"run", "--rm", "--trust"}, flags...), more...)
+				out := p.must(append(args, "--", "sh", "-c", "cat deps/log; echo /; cat .venv/pyvenv.cfg; ls removed 2> /dev/null; echo job >> deps/log")...)
+				if got := strings.Join(strings.Fields(out), " "); got != want || caches != strings.Contains(p.said, "caching the installed") {
+					t.Fatalf("got %q, want %q and caching=%t", got, want, caches)
+				}
+			}
+			sees("main / main removed", true)
+			sees("main main / main main removed", false)
+
+			p.onHost(`git worktree add -qb topic ../second; cd ../second; echo topic > branch; rm removed` + commit)
+			p.dir = filepath.Join(main, "../second")
+			sees("main topic / topic", false) // a virtual environment cannot move
+			p.onHost("echo 2 > uv.lock")
+			sees("main topic / topic", true)
+			sees("main topic topic / topic topic", false)
+
+			p.dir = main
+			p.onHost("echo 2 > uv.lock")
+			sees("main main / main removed", true) // only the topic has a layer with this lock file
+			sees("main / main removed", true, "-e", "TOKEN=secret")
+
+			// A killed checkpoint leaves the guest paused or unmounted, until the next command.
+			p.onHost("echo 3 > uv.lock")
+			up := exec.CommandContext(t.Context(), p.path, append([]string{"up"}, flags...)...)
+			up.Dir, up.Env = p.dir, append(os.Environ(), "XDG_DATA_HOME="+p.home)
+			require.NoError(t, up.Start())
+			p.onHost(`timeout 600 sh -c 'until [ -e "$0"/instances/app/$1 ] && ls "$0"/layers/*/memory 2> /dev/null; do sleep 0.01; done' "$0" "$1"`,
+				filepath.Join(p.home, "ccloudvm"), state.CheckpointFile)
+			require.NoError(t, up.Process.Kill())
+			up.Wait()
+			if out := p.must("run", "--", "cat", "uv.lock", "deps/lock"); out != "3\n3\n" || strings.Contains(p.must("snapshot", "list"), "checkpoint") {
+				t.Errorf("after a killed checkpoint: %q", out)
+			}
+			p.must("prune")
+			p.must("restart")
+			p.must("run", "--", "cmp", "uv.lock", "deps/lock")
+		})
+	}
+}
+
+// BenchmarkInstall compares a second `run --rm` in a Vite project with the first one's install.
+func BenchmarkInstall(b *testing.B) {
+	d := newDeveloper(b)
+	d.generate(`npx -y create-vite@9.4.1 app --template react --no-interactive; cd app; npm install --package-lock-only --no-audit
+git init -qb main; git add .; git -c user.name=a -c user.email=a@example.com commit -qm first`)
+	once := func(flags ...string) float64 {
+		return d.timed(append(append([]string{"run", "--rm", "--image", "build"}, flags...), "--", "test", "-e", "node_modules/vite")...)
+	}
+	once() // the set-up
+	took := map[string][]float64{}
+	for b.Loop() {
+		first := once("-e", fmt.Sprint("ROUND", len(took["first-s"]), "=1")) // no layer has this variable
+		second := once()
+		took["first-s"], took["second-s"] = append(took["first-s"], first), append(took["second-s"], second)
+		took["second/first"] = append(took["second/first"], second/first)
+	}
+	report(b, took)
+}

@@ -1,0 +1,103 @@
+package project
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
+)
+
+// installCommands returns the commands that precede the first server or container.
+func (m machine) installCommands() []command {
+	spec := m.Workload.Spec
+	// What these leave running belongs to one VM.
+	if m.DevContainer != "" || len(spec.PerInstance)+len(spec.PerBoot) > 0 {
+		return nil
+	}
+	commands := parseCommands(m.Up)
+	if end := slices.IndexFunc(commands, func(c command) bool { return c.server != "" || c.composes() }); end >= 0 {
+		return commands[:end]
+	}
+	return commands
+}
+
+// install describes the install commands of a new VM, or returns nil if they are not to be cached.
+func (p *Project) install(m machine, o Options) *layer.Install {
+	commands := m.installCommands()
+	repository, known := findWorkTree(p.Dir).identify()
+	if len(commands) == 0 || !known {
+		return nil
+	}
+	// A variable's value may stay in the layer, so only VMs that get that variable start from it.
+	variables := slices.Collect(maps.Keys(o.Env))
+	for _, secret := range o.Request.Overrides.Secrets {
+		variables = append(variables, secret.Name)
+	}
+	slices.Sort(variables)
+	place := p.id
+	if repository.top != "" {
+		place = strings.TrimPrefix(p.Dir, repository.top)
+	}
+	scope, err := layer.Digest(repository.id, place, m.Name, m.Up[:len(commands)], m.GuestOnly, p.copied != "", variables)
+	if err != nil {
+		return nil
+	}
+	return &layer.Install{
+		Scope: scope, Branch: repository.branch, DefaultBranch: repository.defaultBranch, Locks: lockDigest(p.Dir, m.GuestOnly),
+		Dir: m.workDir, Top: p.copied, GuestOnly: distinct(m.GuestOnly),
+	}
+}
+
+// lockFiles decide what an install fetches. Missing one only makes a later install slower.
+var lockFiles = strings.Fields(`package.json package-lock.json npm-shrinkwrap.json pnpm-lock.yaml yarn.lock bun.lock bun.lockb
+	pyproject.toml uv.lock poetry.lock Pipfile Pipfile.lock setup.py requirements.txt requirements-dev.txt requirements_dev.txt
+	dev-requirements.txt requirements/base.txt requirements/dev.txt requirements/development.txt requirements/local.txt
+	Gemfile.lock composer.lock Cargo.lock go.sum mix.lock pom.xml build.gradle build.gradle.kts`)
+
+// maxLockFile bounds what is read of a lock file.
+const maxLockFile = 64 << 20
+
+// lockDigest covers the lock files of the project's directory, and those beside its guest_only
+// directories.
+func lockDigest(dir string, guestOnly []string) string {
+	places := []string{"."}
+	for _, name := range guestOnly {
+		places = append(places, filepath.Dir(name))
+	}
+	hash, g := sha256.New(), gate{dir: dir, ask: func([]string) error { return os.ErrPermission }}
+	for _, place := range distinct(places) {
+		for _, name := range lockFiles {
+			if file, err := g.Open(filepath.Join(dir, place, name)); err == nil {
+				n, _ := io.Copy(hash, io.LimitReader(file, maxLockFile)) // an error only changes the digest
+				fmt.Fprintln(hash, place, name, n)
+				file.Close()
+			}
+		}
+	}
+	return fmt.Sprintf("%.16x", hash.Sum(nil))
+}
+
+// runInstall runs the install commands of a VM that has just been created, and caches the result.
+// The other commands remain in vm.
+func (p *Project) runInstall(ctx context.Context, vm *VM, m machine, o Options, run func(*VM) error) error {
+	all, count, began := vm.commands, len(m.installCommands()), time.Now()
+	vm.commands = all[:count]
+	if err := run(vm); err != nil {
+		return err
+	}
+	vm.commands = all[count:]
+	// With a mount, the commands have seen any branch that was checked out meanwhile.
+	if now := p.install(m, o); now == nil || now.Scope != vm.install.Scope || now.Branch != vm.install.Branch {
+		return nil
+	}
+	return p.m.KeepInstall(ctx, vm.Name, *vm.install, time.Since(began), func(e instance.Event) { o.Say("%s", e.Text) })
+}
