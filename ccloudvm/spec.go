@@ -48,6 +48,9 @@ type Spec struct {
 	// commands that run as root at the end of `create`, and of each `start` that boots the VM; they
 	// have the same keys as `per_instance`
 	PerBoot []Command `json:"per_boot,omitempty" like:"{task: The server answers, run: wait-for-server}"`
+	// commands that run as root in each fork, which continues from the memory of another VM; they
+	// have the same keys as `per_instance`
+	PerFork []Command `json:"per_fork,omitempty" like:"{task: New session keys, run: rotate-keys}"`
 	// tags or guest paths of mounts whose contents do not invalidate a cached set-up
 	CacheIgnore []string `json:"cache_ignore,omitempty"`
 	// the VM's size, ports, mounts and networks

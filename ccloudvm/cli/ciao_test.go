@@ -69,6 +69,12 @@ func TestDevelopmentVMCiao(t *testing.T) {
 		t.Errorf("an unchanged program was copied again: %q, was %q", after, before)
 	}
 
+	timed("fork", "clone", "ciao", "fork")
+	if p.authority(checkout, "fork") != first {
+		t.Error("a fork has another certificate authority")
+	}
+	p.must("delete", "fork")
+
 	edited := edit(t, checkout)
 	timed("set-up after an edit", "run", "ciao", "--", "singlevm", "setup")
 	if log := p.must("run", "ciao", "--", "sudo", "singlevm", "logs", "controller"); !strings.Contains(log, edited) {

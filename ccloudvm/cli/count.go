@@ -17,11 +17,18 @@ import (
 // maxCount is how many addresses a user's instances have.
 const maxCount = 254
 
+func checkCount(count int) error {
+	if count < 1 || count > maxCount {
+		return terminal.Usage("--count %d: must be from 1 to %d", count, maxCount)
+	}
+	return nil
+}
+
 // createSeveral makes NAME-1, NAME-2 and so on. The first is made alone, because the others start
 // from what that leaves. Where one fails, the others stay.
 func (c *command) createSeveral(ctx context.Context, m *instance.Manager, req state.CreateRequest, count int) error {
-	if count < 1 || count > maxCount {
-		return terminal.Usage("--count %d: must be from 1 to %d", count, maxCount)
+	if err := checkCount(count); err != nil {
+		return err
 	}
 	requests, err := create.Several(ctx, m, req, count)
 	if err != nil {

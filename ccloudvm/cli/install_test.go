@@ -68,7 +68,7 @@ printf 'deps\n.venv\n' > .gitignore; touch removed`+commit, installing)
 			up.Dir, up.Env = p.dir, append(os.Environ(), "XDG_DATA_HOME="+p.home)
 			require.NoError(t, up.Start())
 			p.onHost(`timeout 600 sh -c 'until [ -e "$0"/instances/app/$1 ] && ls "$0"/layers/*/memory 2> /dev/null; do sleep 0.01; done' "$0" "$1"`,
-				filepath.Join(p.home, "ccloudvm"), state.CheckpointFile)
+				filepath.Join(p.home, "ccloudvm"), state.CheckpointingFile)
 			require.NoError(t, up.Process.Kill())
 			up.Wait()
 			if out := p.must("run", "--", "cat", "uv.lock", "deps/lock"); out != "3\n3\n" || strings.Contains(p.must("snapshot", "list"), "checkpoint") {

@@ -22,12 +22,11 @@ func (c *command) run() *cli.Command {
 	return &cli.Command{
 		Name: "run", Aliases: []string{"exec"}, ArgsUsage: "[NAME] -- COMMAND…", Usage: "Run a command in an instance, or in a throw-away VM",
 		UsageText: `  ccloudvm run -it vm1 -- top            # the only instance needs no name
-  ccloudvm run --rm debian-12 -- uname -a  # in a new VM; without NAME, one of this project`,
-		Description: `The arguments run unchanged, with your login environment, in this directory if it is mounted.
-In a "while read" loop, input needs -i. With --rm, NAME is a workload, and the later flags apply.`,
+  ccloudvm run --rm debian-12 -- uname -a  # in a new VM of a workload, or else of this project`,
+		Description:  "The arguments run unchanged, in this directory if it is mounted. The flags below --rm need --rm.",
 		BashComplete: c.completeInstance,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Destination: &input, Usage: "always pass on standard input"},
+			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Destination: &input, Usage: `always pass on standard input, also in a "while read" loop`},
 			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &s.tty, Usage: "allocate a terminal"},
 			&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Destination: &cmd.Dir, Usage: "run in this `DIRECTORY` of the guest"},
 		}, s.flags(), once.flags()),

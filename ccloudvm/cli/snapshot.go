@@ -13,23 +13,26 @@ import (
 func (c *command) snapshot() *cli.Command {
 	return &cli.Command{
 		Name: "snapshot", Aliases: []string{"snapshots"}, Usage: "Create and restore snapshots of an instance",
-		UsageText: `  ccloudvm snapshot create vm1 before-upgrade
-  ccloudvm stop vm1 && ccloudvm snapshot restore vm1 before-upgrade && ccloudvm start vm1`,
+		UsageText: `  ccloudvm snapshot create --memory vm1 before-upgrade
+  ccloudvm snapshot restore vm1 before-upgrade`,
 		Subcommands: []*cli.Command{c.createSnapshot(), c.listSnapshots(), c.restoreSnapshot(), c.deleteSnapshot()},
 	}
 }
 
 func (c *command) createSnapshot() *cli.Command {
+	var memory bool
 	return &cli.Command{
 		Name: "create", ArgsUsage: "[NAME] [SNAPSHOT]", Usage: "Create a snapshot; the instance may be running",
 		UsageText: "  ccloudvm snapshot create vm1 before-upgrade", BashComplete: c.completeInstance,
-		Description: "A snapshot holds the disk, but not the contents of memory. That of a running instance is\ncrash-consistent: it has everything that programs had written.",
+		Description: `A snapshot holds the disk. That of a running instance is crash-consistent: it has everything that
+programs had written. With --memory it also holds the running programs, unless one uses a mount.`,
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "memory", Destination: &memory, Usage: "also save the memory; the guest pauses meanwhile"}},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
 			if err != nil {
 				return err
 			}
-			if snapshot, err = m.TakeSnapshot(run.Context, name, snapshot); err == nil {
+			if snapshot, err = m.TakeSnapshot(run.Context, name, snapshot, memory); err == nil {
 				fmt.Fprintln(c.streams.Out, snapshot)
 			}
 			return err
@@ -41,14 +44,17 @@ func (c *command) listSnapshots() *cli.Command {
 	return c.output.For(&cli.Command{
 		Name: "list", Aliases: []string{"ls"}, ArgsUsage: "[NAME]", Usage: "List the snapshots of an instance",
 		UsageText: "  ccloudvm snapshot list vm1", BashComplete: c.completeInstance,
-		Action: c.on(func(run *cli.Context, m *instance.Manager, name string) error {
-			list, err := m.Snapshots(run.Context, name)
+		Action: c.on(func(_ *cli.Context, m *instance.Manager, name string) error {
+			list, err := m.Snapshots(name)
 			if err != nil {
 				return err
 			}
 			return terminal.List(c.streams.Out, c.output, list, []terminal.Column[instance.Snapshot]{
 				{Title: "name", Value: func(s instance.Snapshot) string { return s.Name }},
 				{Title: "created", Value: func(s instance.Snapshot) string { return s.Created.Format("2006-01-02 15:04:05") }},
+				{Title: "holds", Value: func(s instance.Snapshot) string {
+					return map[bool]string{false: "disk", true: "disk and memory"}[s.Memory]
+				}},
 			})
 		}),
 	})
@@ -56,9 +62,11 @@ func (c *command) listSnapshots() *cli.Command {
 
 func (c *command) restoreSnapshot() *cli.Command {
 	return &cli.Command{
-		Name: "restore", ArgsUsage: "[NAME] SNAPSHOT", Usage: "Return a stopped instance to a snapshot",
+		Name: "restore", ArgsUsage: "[NAME] SNAPSHOT", Usage: "Return an instance to a snapshot",
 		UsageText: "  ccloudvm snapshot restore vm1 before-upgrade", BashComplete: c.completeSnapshot,
-		Description: "Restores the disk, its size, the CPUs and the memory size. The disk's current content is lost,\nunless another snapshot has it. An instance with --copy always gets such a snapshot.",
+		Description: `Restores the disk, its size, the CPUs and the memory size. A snapshot with memory also restores the
+running programs; for any other, stop the instance first. The present state is lost, unless another
+snapshot has it. An instance with --copy gets such a snapshot if it may have unfetched work.`,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
 			if err == nil && run.NArg() == 1 && snapshot != "" {
@@ -67,7 +75,13 @@ func (c *command) restoreSnapshot() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return m.RestoreSnapshot(run.Context, name, snapshot)
+			if err := m.RestoreSnapshot(run.Context, name, snapshot); err != nil {
+				return err
+			}
+			if _, suspended := m.Layout.Suspension(name); suspended {
+				c.say("%s is suspended: `ccloudvm resume %[1]s` continues its programs.", name)
+			}
+			return nil
 		}),
 	}
 }
@@ -112,7 +126,7 @@ func (c *command) completeSnapshot(run *cli.Context) {
 			names, _ = m.Layout.Names() // as in completeInstance
 		}
 		if name, err := m.Resolve(run.Args().First()); err == nil {
-			list, _ := m.Snapshots(run.Context, name)
+			list, _ := m.Snapshots(name)
 			for _, s := range list {
 				names = append(names, s.Name)
 			}

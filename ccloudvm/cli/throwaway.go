@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/project"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -33,6 +34,7 @@ type throwaway struct {
 	project.Options
 	on, trust       bool
 	from, part      string
+	original        string
 	console, result string
 	grace           time.Duration
 	outputs         []string
@@ -41,6 +43,7 @@ type throwaway struct {
 func (t *throwaway) flags() []cli.Flag {
 	return slices.Concat([]cli.Flag{
 		&cli.BoolFlag{Name: "rm", Destination: &t.on, Usage: "use a new VM, and delete it afterwards"},
+		&cli.StringFlag{Name: "from", Destination: &t.original, Usage: "make it a fork of this `VM`, or of VM:SNAPSHOT"},
 		terminal.Repeated(&cli.StringFlag{Name: "output", Usage: "copy the guest's `PATH` here in the end, or PATH:TARGET"}, &t.outputs),
 		&cli.BoolFlag{Name: "keep", Destination: &t.Request.Keep, Usage: "keep the VM after a failure"},
 		&cli.StringFlag{Name: "console", Destination: &t.console, Usage: "save the guest's console in this `FILE`"},
@@ -57,6 +60,22 @@ func (t *throwaway) checkUnused(run *cli.Context) error {
 	for _, flag := range t.flags()[1:] {
 		if name := flag.Names()[0]; run.IsSet(name) {
 			return terminal.Usage("--%s is for a throw-away VM; leave it out, or use --rm with a workload", name)
+		}
+	}
+	return nil
+}
+
+// checkFork refuses, with --from, what would change the machine.
+func (t *throwaway) checkFork(run *cli.Context, workload string) error {
+	if !run.IsSet("from") {
+		return nil
+	}
+	if workload != "" || t.original == "" {
+		return terminal.Usage("--from takes a VM or VM:SNAPSHOT, and no workload, as in: ccloudvm run --rm --from vm1 -- COMMAND")
+	}
+	for _, flag := range t.flags() {
+		if name := flag.Names()[0]; run.IsSet(name) && !slices.Contains([]string{"rm", "from", "output", "keep", "console", "result", "grace", "timeout"}, name) {
+			return terminal.Usage("a fork has the machine of its original: leave out --%s, or --from", name)
 		}
 	}
 	return nil
@@ -114,7 +133,7 @@ func (c *command) runOnce(run *cli.Context, m *instance.Manager, t *throwaway, w
 	if req.Overrides, err = t.overrides(run); err != nil {
 		return err
 	}
-	if err := cmp.Or(chooseSources(req, t.from), checkNotPassed(cmd.Env, req.Overrides.Secrets)); err != nil {
+	if err := cmp.Or(t.checkFork(run, workload), chooseSources(req, t.from), checkNotPassed(cmd.Env, req.Overrides.Secrets)); err != nil {
 		return err
 	}
 	outputs := make([]output, len(t.outputs))
@@ -217,6 +236,9 @@ func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwa
 			return err
 		})
 	}
+	if t.original != "" {
+		return t.fork(ctx, m)
+	}
 	if workload == "" {
 		p, err := project.FindOrDetect(m)
 		if err != nil || p == nil {
@@ -237,9 +259,25 @@ func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwa
 	err = t.Show(func(report instance.Report) (ccloudvm.Instance, error) { return create.Instance(ctx, m, req, report) })
 	if r, absent := m.Record(workload); absent == nil && errors.Is(err, ccloudvm.ErrNotFound) {
 		return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf(
-			"%s is a VM, and --rm takes a workload: leave out --rm to run the command in %[1]s, or name a workload such as %s", r.Name, standard)}
+			"%s is a VM, and --rm takes a workload: use `--rm --from %[1]s` to run the command in a fork of it, leave out --rm, or name a workload such as %s", r.Name, standard)}
 	}
 	return err
+}
+
+// fork makes the VM from the value of --from.
+func (t *throwaway) fork(ctx context.Context, m *instance.Manager) error {
+	from, snapshot, err := resolveState(m, t.original)
+	if err != nil {
+		return err
+	}
+	req := t.Request
+	made, err := m.Clone(ctx, from, instance.CloneOptions{Names: []string{req.Name}, Snapshot: snapshot, Throwaway: req.Throwaway})
+	if err != nil || made[0].State == ccloudvm.StateRunning {
+		return err
+	}
+	return t.Show(func(report instance.Report) (ccloudvm.Instance, error) {
+		return m.Start(ctx, req.Name, state.Overrides{}, report)
+	})
 }
 
 func (c *command) copyOutputs(ctx context.Context, m *instance.Manager, name, dir string, outputs []output) (failures error) {

@@ -11,7 +11,6 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
@@ -194,37 +193,12 @@ func (c *creation) bootCopy(ctx context.Context, _ *layer.Layer) error {
 	return c.awaitSettled(ctx, run)
 }
 
-// wakeLimit is how long a guest may take to answer after resuming from a RAM snapshot, with
-// hardware virtualisation.
-const wakeLimit = 20 * time.Second
-
-// leaseTimer is how long guestd waits for a new DHCP lease, whatever the accelerator.
-const leaseTimer = time.Minute
-
-// wake resumes the guest from the layer's RAM snapshot. The guest still has the original's
-// identity, and gets its own from guestd.
+// wake resumes the guest from the layer's RAM snapshot.
 func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	if err := c.draft.LoadMemory(from); err != nil {
 		return err
 	}
-	run, err := c.draft.Launch(ctx)
-	if err != nil {
-		return err
-	}
-	limited, cancel := context.WithTimeoutCause(ctx, run.Stretch(wakeLimit)+leaseTimer, ccloudvm.TimeoutError("the guest does not answer with its new identity"))
-	defer cancel()
-	c.phases.say(instance.PhaseNote, "%s", run.Accelerator.Reason)
-	r, g := c.record, c.draft.Guest(run.Stretch(wakeLimit))
-	defer g.Close()
-	identity := guestos.Identity{Name: r.Name, MachineID: r.MachineID, Instance: r.UUID, HostKey: c.host, RenewLease: from.Memory.Lease != instance.Lease(r)}
-	if err := g.Wake(limited, identity); err != nil {
-		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v", err)
-	}
-	if err := c.draft.ShareAndBind(limited, g, c.phases.pass); err != nil {
-		return err
-	}
-	c.draft.FollowHost(ctx, g, c.phases.pass)
-	return nil
+	return c.draft.Wake(ctx, c.host, from.Memory.Lease != instance.Lease(c.record), c.phases.pass)
 }
 
 // followHost gives a guest that has booted the caller's settings.

@@ -26,7 +26,6 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/statefile"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // TestLayerKey: what decides about the set-up decides about the layer, and nothing else.
@@ -110,26 +109,12 @@ func TestLayerKey(t *testing.T) {
 	}
 }
 
-// wakeTiny does in a tiny guest what guestd's wake.py does where there are systemd and OpenSSH. The
-// two parts of the key are where OpenSSH's format has them.
-const wakeTiny = `import binascii, os
-set_clock = settle = lambda **_: None
-def wake(name, private_key, **_):
-    key = binascii.a2b_base64("".join(private_key.splitlines()[1:-1]))
-    with open("/etc/dropbear/dropbear_ed25519_host_key", "wb") as file:
-        file.write(key[106:121] + key[157:225])
-    os.system("hostname %s; killall dropbear" % name)
-`
-
 // TestDevelopmentVMLayer: an instance goes on from the memory that another left, and neither has
 // anything of what the other did since.
 func TestDevelopmentVMLayer(t *testing.T) {
 	require.Slow(t)
 	m := testManager(t)
-	folder := t.TempDir()
-	t.Setenv(templates.Variable, folder)
-	require.NoError(t, os.MkdirAll(filepath.Join(folder, "ccloudvm/guestd"), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(folder, "ccloudvm/guestd/wake.py"), []byte(wakeTiny), 0o600))
+	vmtest.WakeTiny(t)
 	ctx := t.Context()
 	first := tinyCreation(t, m, "first")
 	first.workspace.User = first.record.User
@@ -191,8 +176,8 @@ func TestDevelopmentVMLayer(t *testing.T) {
 	if _, err := m.Quit(ctx, "first"); err != nil {
 		t.Fatal(err)
 	}
-	copied, err := m.Clone(ctx, "first", "copy")
-	if err != nil || copied.State != ccloudvm.StateStopped {
+	copied, err := m.Clone(ctx, "first", instance.CloneOptions{Names: []string{"copy"}})
+	if err != nil || copied[0].State != ccloudvm.StateStopped {
 		t.Errorf("a copy: %+v, %v", copied, err)
 	}
 	if _, err := m.Start(ctx, "first", state.Overrides{}, nil); err != nil {

@@ -2,10 +2,8 @@ package disks
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,11 +42,11 @@ type chainLink struct {
 // chain returns an instance's disk and the layers below it.
 func chain(l state.Layout, r *state.Record) (chain []chainLink, err error) {
 	for path := l.File(r.Name, state.DiskFile); !slices.ContainsFunc(chain, func(seen chainLink) bool { return seen.path == path }); {
-		named, _, err := readHeader(path)
+		info, err := ReadInfo(path)
 		if err != nil {
 			return nil, err
 		}
-		dir := filepath.Dir(named)
+		named, dir := info.Backing, filepath.Dir(info.Backing)
 		switch store := filepath.Base(filepath.Dir(dir)); {
 		case store == filepath.Base(l.Layers().Dir):
 			below := l.Layers().Path(filepath.Base(dir), layer.DiskFile)
@@ -60,28 +58,6 @@ func chain(l state.Layout, r *state.Record) (chain []chainLink, err error) {
 		}
 	}
 	return nil, errors.New("its backing files form a loop")
-}
-
-// readHeader returns the name of the backing file and the virtual size from a qcow2 header (QEMU's
-// docs/interop/qcow2.rst). Running qemu-img for each file would slow down every start.
-func readHeader(path string) (backing string, bytes int64, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return "", 0, err
-	}
-	defer f.Close()
-	var header struct {
-		Magic, Version      uint32
-		Offset              int64
-		Length, ClusterBits uint32
-		Size                int64
-	}
-	if binary.Read(f, binary.BigEndian, &header) != nil || header.Magic != 0x514649fb || header.Length > 1023 {
-		return "", 0, fmt.Errorf("%s is damaged: restore it from a backup", path)
-	}
-	name := make([]byte, header.Length)
-	_, err = f.ReadAt(name, header.Offset)
-	return string(name), header.Size, err
 }
 
 // setBacking rewrites the header of a qcow2 file, and nothing else.
@@ -106,16 +82,20 @@ func withoutBacking(path string, locking bool) string {
 	return "json:" + string(options)
 }
 
-// CopyDisk copies an instance's overlay without its snapshots. It takes the backing file from the
+// CopyDisk copies an instance's overlay, or one of its snapshots. With a snapshot, the instance may
+// be running, because a snapshot's clusters do not change. The backing file is taken from the
 // disk's header, because the record may name a layer that a killed create did not finish. A disk
 // that the user has rebased or flattened is copied whole.
-func CopyDisk(ctx context.Context, l state.Layout, r *state.Record, to string) error {
-	chain, err := chain(l, r)
+func (s Store) CopyDisk(ctx context.Context, r *state.Record, snapshot, to string) error {
+	chain, err := chain(s.Layout, r)
 	if err != nil {
 		return err
 	}
 	top := chain[0]
 	args := []string{"convert", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", "-o", "lazy_refcounts=on"}
+	if snapshot != "" {
+		args = append(args, "-U", "-l", "snapshot.name="+snapshot)
+	}
 	if top.format != "" {
 		args = append(args, "-B", top.backing, "-F", top.format)
 	}
@@ -123,19 +103,30 @@ func CopyDisk(ctx context.Context, l state.Layout, r *state.Record, to string) e
 	return err
 }
 
-// CopySnapshot writes an internal snapshot of an instance's disk to a new layer. The instance may
-// be running, because a snapshot's clusters do not change. l.Below is the instance's layer, or one
-// further down; the new layer then includes the data of those in between.
-func (s Store) CopySnapshot(ctx context.Context, r *state.Record, snapshot string, l *layer.Layer) error {
-	to := s.Layout.Layers().Path(l.Name, layer.DiskFile)
-	backing, format := s.Layout.Below(r)
-	_, err := qemuImg(ctx, "convert", "-U", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", "-l", "snapshot.name="+snapshot,
-		"-B", backing, "-F", format, "--", s.Layout.File(r.Name, state.DiskFile), to)
-	if err == nil && l.Below != r.Layer {
-		_, err = qemuImg(ctx, "rebase", "-t", "writeback", "-f", "qcow2", "-b", s.Layout.Layers().Path(l.Below, layer.DiskFile), "-F", "qcow2", "--", to)
+// CopyToLayer is CopyDisk for the disk of a new layer, whose Below it sets. The new layer includes
+// the data of those backing layers that are of its own kind, so chains do not grow.
+func (s Store) CopyToLayer(ctx context.Context, r *state.Record, snapshot string, l *layer.Layer) error {
+	store := s.Layout.Layers()
+	to := store.Path(l.Name, layer.DiskFile)
+	chain, err := chain(s.Layout, r)
+	if err == nil {
+		err = s.CopyDisk(ctx, r, snapshot, to)
 	}
 	if err != nil {
 		return err
+	}
+	at := 0
+	for ; at < len(chain)-1; at++ {
+		below := store.Load(filepath.Base(filepath.Dir(chain[at].backing)))
+		if below.Fork != l.Fork || !l.Fork && below.Install == nil {
+			l.Below = below.Name
+			break
+		}
+	}
+	if link := chain[at]; at > 0 {
+		if _, err := qemuImg(ctx, "rebase", "-t", "writeback", "-f", "qcow2", "-b", link.backing, "-F", link.format, "--", to); err != nil {
+			return err
+		}
 	}
 	return os.Chmod(to, 0o400)
 }

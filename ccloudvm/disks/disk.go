@@ -2,7 +2,6 @@ package disks
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,33 +23,13 @@ const diskLimit = time.Hour
 // DiskNode is QEMU's block node name for an instance's own disk.
 const DiskNode = "disk0"
 
-// Info is what qemu-img reports about an instance's disk.
-type Info struct {
-	Bytes     int64 `json:"virtual-size"`
-	Snapshots []struct {
-		ID, Name string
-		Seconds  int64 `json:"date-sec"`
-	}
-}
-
-// GiB is the disk's size, rounded up.
-func (i Info) GiB() int { return GiB(i.Bytes) }
-
 // Inspect describes an instance's disk, also while QEMU has it open.
-func (s Store) Inspect(ctx context.Context, name string) (Info, error) {
-	info, err := readDisk(ctx, s.Layout.File(name, state.DiskFile))
+func (s Store) Inspect(name string) (Info, error) {
+	info, err := ReadInfo(s.Layout.File(name, state.DiskFile))
 	if err != nil {
 		return info, ccloudvm.HostError("cannot read the disk of "+name, err)
 	}
 	return info, nil
-}
-
-func readDisk(ctx context.Context, path string) (info Info, err error) {
-	out, err := qemuImg(ctx, "info", "-U", "--output=json", "-f", "qcow2", "--", path)
-	if err != nil {
-		return info, err
-	}
-	return info, json.Unmarshal(out, &info)
 }
 
 // Change runs a qemu-img command on the disk of an instance that is not running. Neither ^C nor
@@ -88,11 +67,11 @@ func qemuImgOutput(ctx context.Context, cmd *exec.Cmd) ([]byte, error) {
 // Overlay creates an empty disk on top of another one, which may be in use. The new disk has the
 // given size, or the backing file's if that is larger.
 func Overlay(ctx context.Context, below, path string, gib int) error {
-	_, least, err := readHeader(below)
+	least, err := ReadInfo(below)
 	if err != nil {
 		return err
 	}
-	_, err = qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprint(max(int64(gib)<<30, least)))
+	_, err = qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprint(max(int64(gib)<<30, least.Bytes)))
 	return err
 }
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
@@ -29,8 +29,14 @@ func (s Store) layerUsers(names []string, layers []layer.Layer) (map[string][]st
 		if err != nil {
 			return nil, fmt.Errorf("cannot tell which layers are in use: %w", err)
 		}
-		for at := r.Layer; at != ""; at = below[at] {
-			users[at] = append(users[at], name)
+		tops := []string{r.Layer}
+		for _, snapshot := range r.Snapshots {
+			tops = append(tops, snapshot.Layer)
+		}
+		for _, top := range tops {
+			for at := top; at != "" && !slices.Contains(users[at], name); at = below[at] {
+				users[at] = append(users[at], name)
+			}
 		}
 	}
 	for _, l := range layers {
@@ -60,7 +66,7 @@ func (s Store) SweepLayers(ctx context.Context) error {
 
 // SplitMemory moves the main RAM out of the RAM snapshot in dir, so that VMs can map it. After an
 // error, the snapshot is unchanged.
-func SplitMemory(ctx context.Context, dir string, memory *layer.Memory) (err error) {
+func SplitMemory(ctx context.Context, dir string) (err error) {
 	var files [3]*os.File
 	for i, name := range []string{layer.MemoryFile, layer.DevicesFile, layer.RAMFile} {
 		path := filepath.Join(dir, name)
@@ -76,9 +82,5 @@ func SplitMemory(ctx context.Context, dir string, memory *layer.Memory) (err err
 	}
 	whole, devices, ram := files[0], files[1], files[2]
 	// The size of a sparse file does not show whether a crash of the host has lost its data.
-	if err := errors.Join(qemu.SplitRAM(ctx, devices, ram, whole), ram.Sync(), devices.Sync()); err != nil {
-		return err
-	}
-	memory.RAMBytes, err = ram.Seek(0, io.SeekEnd)
-	return err
+	return errors.Join(qemu.SplitRAM(ctx, devices, ram, whole), ram.Sync(), devices.Sync())
 }

@@ -217,3 +217,15 @@ func addFile(t *tar.Writer, root *os.Root, name, target string, info fs.FileInfo
 	}
 	return err
 }
+
+// MakeLasting keeps the guest from deleting a copy that is in one of its temporary directories. It
+// must precede Send.
+func (c *Copy) MakeLasting(ctx context.Context, g Guest) error {
+	for _, dir := range []string{"/tmp/", "/var/tmp/", "/run/", "/dev/shm/"} {
+		if strings.HasPrefix(c.GuestDir, dir) {
+			_, err := c.inGuest(ctx, g, nil, "make_lasting")
+			return err
+		}
+	}
+	return nil
+}

@@ -60,7 +60,7 @@ func (g *Guest) Unmount(ctx context.Context, paths []string, forget bool) error 
 	return g.call(ctx, "unmount", object{"paths": paths, "forget": forget}, nil)
 }
 
-// Busy names the processes whose working directory is in one of the paths.
+// Busy names the processes that use one of the paths.
 func (g *Guest) Busy(ctx context.Context, paths []string) (processes []string, err error) {
 	err = g.call(ctx, "busy", object{"paths": paths}, &processes)
 	return processes, err

@@ -2,7 +2,6 @@ package guestos
 
 import (
 	"context"
-	"crypto/rand"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -25,7 +24,7 @@ func (g *Guest) Wake(ctx context.Context, id Identity) error {
 	return g.call(ctx, "wake", object{
 		"name": id.Name, "machine_id": id.MachineID, "instance": id.Instance, "renew": id.RenewLease,
 		"public_key": id.HostKey.PublicLine, "private_key": id.HostKey.PrivatePEM,
-		"entropy": rand.Text() + rand.Text(), "now": now(),
+		"entropy": entropy(), "now": now(),
 	}, nil)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/netip"
 	"slices"
 	"syscall"
@@ -24,9 +25,20 @@ func addressBlock(uid int) [3]byte {
 	return [3]byte{127, hi, lo}
 }
 
-// chooseAddress returns the first address of the user's block that no instance has and whose ports
-// are all free.
-func chooseAddress(uid int, taken []netip.Addr, ports []ccloudvm.Port) (netip.Addr, error) {
+// claim keeps creations in other state directories from choosing an address until the draft is
+// closed, because its ports are not bound yet. An abstract socket belongs to the network namespace,
+// as the address does, and ends with the process.
+func (d *Draft) claim(addr netip.Addr) bool {
+	held, err := net.Listen("unix", "@ccloudvm-address-"+addr.String())
+	if err == nil {
+		d.address = held
+	}
+	return !errors.Is(err, syscall.EADDRINUSE)
+}
+
+// chooseAddress returns the first address of the user's block that no instance has, whose ports are
+// all free, and that it can claim. claim may be nil.
+func chooseAddress(uid int, taken []netip.Addr, ports []ccloudvm.Port, claim func(netip.Addr) bool) (netip.Addr, error) {
 	block := addressBlock(uid)
 	var last error
 	for n := 1; n <= 254; n++ {
@@ -34,7 +46,7 @@ func chooseAddress(uid int, taken []netip.Addr, ports []ccloudvm.Port) (netip.Ad
 		if slices.Contains(taken, addr) {
 			continue
 		}
-		if last = bindable(addr, ports); last == nil {
+		if last = bindable(addr, ports); last == nil && (claim == nil || claim(addr)) {
 			return addr, nil
 		}
 	}

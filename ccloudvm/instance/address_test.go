@@ -17,7 +17,7 @@ func TestNextFreePortsAreNeverShared(t *testing.T) {
 	spec := ccloudvm.Spec{VM: ccloudvm.VM{Ports: []ccloudvm.Port{{Host: first, Guest: 80, HostIP: "127.0.0.1", NextFree: true}}}}
 	m, taken := newManager(t.TempDir()), map[int]bool{first: true}
 	one := &state.Record{Name: "one", Spec: spec}
-	for _, r := range []*state.Record{one, cloneRecord(one, "clone"), {Name: "resumed", Spec: spec}} {
+	for _, r := range []*state.Record{one, (&cloning{source: &Draft{Record: one}}).record("clone", false), {Name: "resumed", Spec: spec}} {
 		d, err := m.Reserve(t.Context(), r)
 		require.NoError(t, err)
 		if r.Name == "resumed" {
@@ -29,5 +29,18 @@ func TestNextFreePortsAreNeverShared(t *testing.T) {
 			t.Errorf("%s got port %d, which is taken", r.Name, port)
 		}
 		taken[port] = true
+	}
+}
+
+func TestStateDirectoriesChooseDifferentAddresses(t *testing.T) {
+	taken := map[string]bool{}
+	for range 2 {
+		d, err := newManager(t.TempDir()).Reserve(t.Context(), &state.Record{Name: "vm"})
+		require.NoError(t, err)
+		defer d.Close()
+		taken[d.Record.Address.String()] = true
+	}
+	if len(taken) != 2 {
+		t.Errorf("both instances got %v", taken)
 	}
 }

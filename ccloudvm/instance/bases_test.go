@@ -74,14 +74,14 @@ func (l legacy) base() image.Image {
 // intact checks that a clone, which reads the whole chain, has the original content.
 func (l legacy) intact() {
 	l.t.Helper()
-	made, err := l.Clone(l.t.Context(), "web", "")
+	made, err := l.Clone(l.t.Context(), "web", CloneOptions{Names: []string{""}})
 	require.NoError(l.t, err)
-	shell(l.t, `qemu-img compare "$1" "$2"`, l.Layout.File(made.Name, state.DiskFile), filepath.Join(l.Layout.State, "content"))
+	shell(l.t, `qemu-img compare "$1" "$2"`, l.Layout.File(made[0].Name, state.DiskFile), filepath.Join(l.Layout.State, "content"))
 }
 
 func (l legacy) refuses(text string) {
 	l.t.Helper()
-	_, err := l.TakeSnapshot(l.t.Context(), "web", "")
+	_, err := l.TakeSnapshot(l.t.Context(), "web", "", false)
 	_, launching := l.launch(l.t.Context(), "web")
 	for _, err := range []error{err, launching} {
 		if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), text) {

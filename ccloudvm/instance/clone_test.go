@@ -40,17 +40,18 @@ func stoppedInstance(t *testing.T) *Manager {
 // TestClone: a copy has nothing of the first that should be unique.
 func TestClone(t *testing.T) {
 	m := stoppedInstance(t)
-	if _, err := m.TakeSnapshot(t.Context(), "web", "old"); err != nil {
+	if _, err := m.TakeSnapshot(t.Context(), "web", "old", false); err != nil {
 		t.Fatal(err)
 	}
 	seen := map[string]string{}
 	for _, name := range []string{"", "other"} {
-		made, err := m.Clone(t.Context(), "web", name)
+		clones, err := m.Clone(t.Context(), "web", CloneOptions{Names: []string{name}})
 		require.NoError(t, err)
+		made := clones[0]
 		if want := map[string]string{"": "web-2", "other": "other"}[name]; made.Name != want || made.State != ccloudvm.StateStopped || made.MemMiB != 256 {
 			t.Errorf("%+v; want %s, stopped", made, want)
 		}
-		if list, err := m.Snapshots(t.Context(), made.Name); err != nil || len(list) > 0 {
+		if list, err := m.Snapshots(made.Name); err != nil || len(list) > 0 {
 			t.Errorf("a copy has the snapshots %v, %v", list, err)
 		}
 	}
@@ -74,7 +75,7 @@ func TestClone(t *testing.T) {
 			}
 		}
 	}
-	if _, err := m.Clone(t.Context(), "web", "other"); !errors.Is(err, ccloudvm.ErrExists) {
+	if _, err := m.Clone(t.Context(), "web", CloneOptions{Names: []string{"other"}}); !errors.Is(err, ccloudvm.ErrExists) {
 		t.Errorf("a taken name: %v", err)
 	}
 }
@@ -172,7 +173,7 @@ func TestCopyBootsLikeItsOriginal(t *testing.T) {
 	original := "#cloud-config\n{\n  \"hostname\": \"web\",\n  \"bootcmd\": [\"echo boot\"], \"runcmd\": [\"echo once\"], \"growpart\": {\"mode\": \"off\"}\n}\n"
 	require.NoError(t, state.WriteFile(m.Layout.File("web", state.UserDataFile), []byte(original)))
 	for _, names := range [][2]string{{"web", "a"}, {"a", "b"}} {
-		_, err := m.Clone(t.Context(), names[0], names[1])
+		_, err := m.Clone(t.Context(), names[0], CloneOptions{Names: []string{names[1]}})
 		require.NoError(t, err)
 		text, err := os.ReadFile(m.Layout.File(names[1], state.UserDataFile))
 		require.NoError(t, err)

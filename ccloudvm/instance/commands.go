@@ -14,14 +14,10 @@ import (
 )
 
 // runCommands runs the workload's per_instance commands if they are due, as they are once in every
-// new instance and every copy, and then its per_boot commands if the guest has booted. Their
-// standard output is shown to the user.
-func (m *Manager) runCommands(ctx context.Context, r *state.Record, booted bool, report Report) error {
-	var perBoot []ccloudvm.Command
-	if booted {
-		perBoot = r.Spec.PerBoot
-	}
-	if !r.Due && len(perBoot) == 0 {
+// new instance and every copy that boots, and then the others. Their standard output is shown to
+// the user.
+func (m *Manager) runCommands(ctx context.Context, r *state.Record, others []ccloudvm.Command, report Report) error {
+	if !r.Due && len(others) == 0 {
 		return nil
 	}
 	run, err := m.Layout.Run(r.Name)
@@ -30,7 +26,7 @@ func (m *Manager) runCommands(ctx context.Context, r *state.Record, booted bool,
 	}
 	limit := Limit(ctx, state.SetUpLimit)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit,
-		ccloudvm.TimeoutError("the per_instance and per_boot commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
+		ccloudvm.TimeoutError("the per_instance, per_boot or per_fork commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
 	defer cancel()
 	g, err := m.reach(ctx, r, state.Stretch(run.Accelerator, state.SSHLimit), nil)
 	if err != nil {
@@ -54,7 +50,7 @@ func (m *Manager) runCommands(ctx context.Context, r *state.Record, booted bool,
 			return err
 		}
 	}
-	return each(perBoot)
+	return each(others)
 }
 
 // commandVariables tell a command how the host reaches the instance. Of several forwards to one

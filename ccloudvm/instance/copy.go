@@ -76,7 +76,10 @@ func (d *Draft) sendCopy(ctx context.Context, report Report) error {
 		defer g.Close()
 		ctx, cancel := context.WithTimeout(ctx, Limit(ctx, state.SetUpLimit))
 		defer cancel()
-		if err := report.task("Copying the checkout", func() error { return r.Copy.Send(ctx, g) }); err != nil {
+		if err = r.Copy.MakeLasting(ctx, g); err == nil {
+			err = report.task("Copying the checkout", func() error { return r.Copy.Send(ctx, g) })
+		}
+		if err != nil {
 			return ccloudvm.GuestError(err, "cannot copy %s to the guest: %v", r.Copy.Dir, err)
 		}
 	}
@@ -90,7 +93,7 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 	if err != nil || r.Copy == nil || !r.Complete {
 		return nil // a broken instance can be deleted
 	}
-	if err := m.checkDisplaced(ctx, r); err != nil {
+	if err := m.checkDisplaced(r); err != nil {
 		return err
 	}
 	refuse := func(format string, args ...any) error {
@@ -121,7 +124,7 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 	if err != nil || r.Copy == nil || !r.Complete {
 		return nil, nil // a broken instance can be deleted
 	}
-	if err := m.checkDisplaced(ctx, r); err != nil {
+	if err := m.checkDisplaced(r); err != nil {
 		return nil, err
 	}
 	if err = m.startCopy(ctx, name); err == nil {

@@ -90,22 +90,22 @@ func (c deadlineHook) Deadline() (time.Time, bool) {
 
 func TestChooseAddress(t *testing.T) {
 	for uid, want := range map[int]string{0: "127.255.0.1", 33: "127.255.33.1", 1000: "127.3.232.1", 65534: "127.255.254.1", 131071: "127.255.255.1"} {
-		got, err := chooseAddress(uid, nil, nil)
+		got, err := chooseAddress(uid, nil, nil, nil)
 		if err != nil || got.String() != want {
 			t.Errorf("the first address of user %d is %v, %v; want %s", uid, got, err, want)
 		}
 	}
 	const uid = 54321
-	first, err := chooseAddress(uid, nil, nil)
+	first, err := chooseAddress(uid, nil, nil, nil)
 	require.NoError(t, err)
 	l, err := newListener(t, first)
 	require.NoError(t, err)
 	port := ccloudvm.Port{Host: int(l.Port()), Guest: 22}
-	second, err := chooseAddress(uid, nil, []ccloudvm.Port{port})
+	second, err := chooseAddress(uid, nil, []ccloudvm.Port{port}, nil)
 	if err != nil || second != first.Next() {
 		t.Errorf("with the first one's port in use: %v, %v; want %v", second, err, first.Next())
 	}
-	third, err := chooseAddress(uid, []netip.Addr{first, second}, []ccloudvm.Port{port})
+	third, err := chooseAddress(uid, []netip.Addr{first, second}, []ccloudvm.Port{port}, nil)
 	if err != nil || third != second.Next() {
 		t.Errorf("with two taken: %v, %v; want %v", third, err, second.Next())
 	}
@@ -115,7 +115,7 @@ func TestChooseAddress(t *testing.T) {
 		a[3] = byte(n + 1)
 		all = append(all, netip.AddrFrom4(a))
 	}
-	if _, err := chooseAddress(uid, all, nil); !errors.Is(err, ccloudvm.ErrHost) {
+	if _, err := chooseAddress(uid, all, nil, nil); !errors.Is(err, ccloudvm.ErrHost) {
 		t.Errorf("with all taken: %v", err)
 	}
 	if err := checkAddress(first, []ccloudvm.Port{port}); !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "--hostip") {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -26,9 +27,10 @@ type Draft struct {
 	// Record may be changed; Save stores it.
 	Record *state.Record
 
-	m     *Manager
-	lock  *state.Lock
-	bound bool // the guest has its project's bind mounts
+	m       *Manager
+	lock    *state.Lock
+	address io.Closer // see claim
+	bound   bool      // the guest has its project's bind mounts
 }
 
 // Reserve stores the record of a new instance. It takes the name, the lock and the addresses in one
@@ -54,7 +56,7 @@ func (m *Manager) reserve(ctx context.Context, r *state.Record, namesake, verb s
 			return err
 		}
 		m.choosePorts(r, names)
-		if r.Address, err = m.address(r.Spec.VM, names); err != nil {
+		if r.Address, err = m.address(r.Spec.VM, names, d.claim); err != nil {
 			return err
 		}
 		if err := m.attach(r, names); err != nil {
@@ -77,7 +79,7 @@ func (m *Manager) reserve(ctx context.Context, r *state.Record, namesake, verb s
 	})
 }
 
-func (m *Manager) address(vm ccloudvm.VM, names []string) (netip.Addr, error) {
+func (m *Manager) address(vm ccloudvm.VM, names []string, claim func(netip.Addr) bool) (netip.Addr, error) {
 	if err := checkAddress(netip.Addr{}, serialPort(vm)); err != nil {
 		return netip.Addr{}, err
 	}
@@ -95,7 +97,7 @@ func (m *Manager) address(vm ccloudvm.VM, names []string) (netip.Addr, error) {
 			taken = append(taken, r.Address)
 		}
 	}
-	return chooseAddress(m.Caller.UID, taken, vm.Ports)
+	return chooseAddress(m.Caller.UID, taken, vm.Ports, claim)
 }
 
 // Reopen locks an existing instance, to resume its creation.
@@ -116,7 +118,12 @@ func (m *Manager) Reopen(ctx context.Context, name string) (*Draft, error) {
 func (d *Draft) Save() error { return d.m.Layout.Save(d.Record) }
 
 // Close releases the lock.
-func (d *Draft) Close() { d.lock.Release() }
+func (d *Draft) Close() {
+	d.lock.Release()
+	if d.address != nil {
+		d.address.Close()
+	}
+}
 
 // Discard removes the instance, within a deadline of its own. It returns cause, along with any
 // failure to remove it.
@@ -124,7 +131,7 @@ func (d *Draft) Discard(cause error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), state.DestroyLimit)
 	defer cancel()
 	if err := d.m.destroy(ctx, d.Record.Name, d.lock); err != nil {
-		return fmt.Errorf("%w\n%s could not be removed: %w", cause, d.Record.Name, err)
+		return errors.Join(cause, fmt.Errorf("%s could not be removed: %w", d.Record.Name, err))
 	}
 	return cause
 }
@@ -225,7 +232,7 @@ func (d *Draft) PerInstance(ctx context.Context, report Report) error {
 		return err
 	}
 	d.Record.Due = len(d.Record.Spec.PerInstance) > 0
-	return d.m.runCommands(ctx, d.Record, true, report)
+	return d.m.runCommands(ctx, d.Record, d.Record.Spec.PerBoot, report)
 }
 
 // UseImage makes a cached image the instance's base.

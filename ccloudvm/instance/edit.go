@@ -47,7 +47,7 @@ func (m *Manager) edit(ctx context.Context, name string, o state.Overrides, chan
 			return err
 		}
 		if o.DiskGiB != 0 { // an earlier release may have recorded less than the base image has
-			disk, err := m.Disks().Inspect(ctx, name)
+			disk, err := m.Disks().Inspect(name)
 			if err != nil {
 				return err
 			}
@@ -141,10 +141,10 @@ func changed(before, after ccloudvm.VM) (names []string) {
 // plan applies overrides to a record and refuses what cannot work. It saves nothing but the
 // addresses in new networks.
 func (m *Manager) plan(ctx context.Context, r *state.Record, o state.Overrides) error {
-	if !r.Complete {
-		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("the creation of %s was not completed: delete it and create it again", r.Name)}
+	err := checkComplete(r)
+	if err != nil {
+		return err
 	}
-	var err error
 	if o.Mounts, err = state.PlaceMounts(o.Mounts, r.User); err != nil {
 		return err
 	}

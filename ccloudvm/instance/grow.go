@@ -18,7 +18,7 @@ const growLimit = 10 * time.Minute
 // grow enlarges the disk to the size in r, and the root file system too if the instance is running.
 // It saves the new size at once, because nothing that fails afterwards takes it back.
 func (m *Manager) grow(ctx context.Context, r *state.Record, monitor *qemu.Monitor) error {
-	info, err := m.Disks().Inspect(ctx, r.Name)
+	info, err := m.Disks().Inspect(r.Name)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func (m *Manager) KeepInstall(ctx context.Context, name string, install layer.In
 		if setUp.Install.Locks == install.Locks {
 			return nil
 		}
-		setUp = find(setUp.Below) // so the chain does not grow
+		setUp = find(setUp.Below)
 	}
 	run, _ := d.Run()
 	shape, err := d.Shape(run.Accelerator)
@@ -50,7 +50,7 @@ func (m *Manager) KeepInstall(ctx context.Context, name string, install layer.In
 	report.say(Message, "%s: caching the installed dependencies", name)
 	err = d.checkpointLayer(ctx, &layer.Layer{
 		Key: install.Key(setUp.Key), Workload: r.Workload + " with dependencies", Install: &install,
-		Below: setUp.Name, ImageFile: setUp.ImageFile, Inputs: setUp.Inputs, SetUp: setUp.SetUp,
+		ImageFile: setUp.ImageFile, Inputs: setUp.Inputs, SetUp: setUp.SetUp,
 		Memory: &layer.Memory{Shape: shape, Accelerator: run.Accelerator, Lease: Lease(r)},
 	})
 	switch {
@@ -58,15 +58,17 @@ func (m *Manager) KeepInstall(ctx context.Context, name string, install layer.In
 		return ccloudvm.HostError("cannot cache the dependencies in "+name, err)
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, ccloudvm.ErrState):
-		report.say(Message, "%s: the dependencies are not cached, because a program is using a mounted directory", name)
 	case err != nil:
 		report.say(Message, "%s: the dependencies are not cached: %v", name, err)
 	}
+	m.sweepLayers(ctx)
+	return nil
+}
+
+func (m *Manager) sweepLayers(ctx context.Context) {
 	if err := m.Disks().SweepLayers(ctx); err != nil {
 		m.Log.Debug("unused layers were not removed", "err", err)
 	}
-	return nil
 }
 
 // NoteVisit records that the user is about to work in a guest, which must then not become a layer.

@@ -26,7 +26,7 @@ func (m *Manager) launch(ctx context.Context, name string) (state.Run, error) {
 	if err != nil {
 		return state.Run{}, err
 	}
-	os.Remove(m.Layout.File(name, state.CheckpointFile)) // of an earlier run
+	os.Remove(m.Layout.File(name, state.CheckpointingFile)) // of an earlier run
 	// A port may have been taken since it was chosen, and QEMU does not say why it cannot bind.
 	taken := checkAddress(r.Address, r.Spec.VM.Ports)
 	id := uuid.NewString()

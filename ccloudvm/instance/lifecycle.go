@@ -40,10 +40,10 @@ func (m *Manager) Start(ctx context.Context, name string, o state.Overrides, rep
 	if err := m.Disks().Migrate(ctx, r); err != nil {
 		return ccloudvm.Instance{}, err
 	}
-	phase := "boot"
+	phase, perBoot := "boot", r.Spec.PerBoot
 	_, suspended := m.Layout.Suspension(name)
 	if suspended {
-		if phase = "resume"; o.Any() {
+		if phase, perBoot = "resume", nil; o.Any() {
 			return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended and cannot be changed: resume it first"}
 		}
 	} else {
@@ -62,7 +62,7 @@ func (m *Manager) Start(ctx context.Context, name string, o state.Overrides, rep
 	report.say(PhaseBegins, "%s", phase)
 	err = m.boot(ctx, r, report)
 	if err == nil {
-		err = m.runCommands(ctx, r, !suspended, report)
+		err = m.runCommands(ctx, r, perBoot, report)
 	}
 	if err != nil {
 		return ccloudvm.Instance{}, EndedBy(ctx, err, phase)
@@ -96,7 +96,7 @@ func (m *Manager) FinishStart(ctx context.Context, name string, report Report) e
 	if err := m.afterLaunch(ctx, r, run, true, report); err != nil {
 		return EndedBy(ctx, err, "boot")
 	}
-	return m.runCommands(ctx, r, true, report)
+	return m.runCommands(ctx, r, r.Spec.PerBoot, report)
 }
 
 // afterLaunch waits for a login, and gives the guest its networks, settings and mounts.
@@ -382,6 +382,7 @@ func (m *Manager) Delete(ctx context.Context, name string) error {
 		held.Release()
 		return err
 	}
+	m.sweepForks(ctx)
 	if err := m.Disks().SweepBases(ctx); err != nil {
 		m.Log.Debug("unused base images were not removed", "err", err)
 	}

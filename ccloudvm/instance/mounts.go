@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -15,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // sortShares returns the wanted shares that a machine was started with, and those that can be
@@ -156,9 +158,36 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *state.R
 	return len(shares) == len(r.Shares), mount(ctx, g, r, due, m.Waiting)
 }
 
+// checkIdle names the programs that keep a guest's RAM from being saved. Trying to unmount would
+// also detect them, but would briefly take the guest_only directories away from a server.
+func (m *Manager) checkIdle(ctx context.Context, r *state.Record, participle string) error {
+	paths := mountPoints(r.Shares)
+	if len(paths) == 0 {
+		return nil
+	}
+	g, err := m.Enter(ctx, r.Name)
+	if err != nil {
+		return err
+	}
+	defer g.Close()
+	programs, err := g.Busy(ctx, paths)
+	if err != nil {
+		return ccloudvm.GuestError(err, "cannot list the programs in %s: %v", r.Name, err)
+	}
+	if len(programs) == 0 {
+		return nil
+	}
+	remedy := "end these programs"
+	if r.Project != nil {
+		remedy += ", which may be the project's servers"
+	}
+	return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(
+		"%s cannot be %s while a mounted directory is in use by %.200s: %s", r.Name, participle, terminal.Printable(strings.Join(programs, ", ")), remedy)}
+}
+
 // unshare unmounts all shares in the guest until the next start: QEMU cannot save the RAM of a
 // guest that has one mounted.
-func (m *Manager) unshare(ctx context.Context, r *state.Record) error {
+func (m *Manager) unshare(ctx context.Context, r *state.Record, participle string) error {
 	paths := mountPoints(r.Shares)
 	if len(paths) == 0 {
 		return nil
@@ -177,7 +206,7 @@ func (m *Manager) unshare(ctx context.Context, r *state.Record) error {
 	}
 	if err != nil {
 		return errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf(
-			"%s cannot be suspended while a program in it uses a mounted directory: %v", r.Name, err)}, m.share(ctx, g, r, nil))
+			"%s cannot be %s while a program in it uses a mounted directory: %v", r.Name, participle, err)}, m.share(ctx, g, r, nil))
 	}
 	return nil
 }

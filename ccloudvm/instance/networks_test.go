@@ -90,7 +90,7 @@ func TestNetworksOfStoppedInstances(t *testing.T) {
 		}
 	}
 	edit("lab", "storage")
-	if _, err := m.Clone(t.Context(), "web", "other"); err != nil {
+	if _, err := m.Clone(t.Context(), "web", CloneOptions{Names: []string{"other"}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := append(in("web"), in("other")...); !cmp.Equal(got, []string{"lab 10.213.1.2", "storage 10.213.2.2", "lab 10.213.1.3", "storage 10.213.2.3"}) {

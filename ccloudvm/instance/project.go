@@ -3,18 +3,13 @@ package instance
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
-	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // Record returns the stored configuration of an instance.
@@ -43,9 +38,9 @@ func (m *Manager) StartCommand(name string) string {
 
 // Amend changes parts of a record that do not describe the machine.
 func (m *Manager) Amend(ctx context.Context, name string, change func(*state.Record)) error {
-	return m.onDisk(ctx, name, "up", func(r *state.Record, _ *qemu.Monitor) error {
-		change(r)
-		return m.Layout.Save(r)
+	return m.locked(ctx, name, "up", func(d *Draft) error {
+		change(d.Record)
+		return d.Save()
 	})
 }
 
@@ -61,34 +56,9 @@ func (m *Manager) Reshape(ctx context.Context, name string, diskGiB int, change 
 	})
 }
 
-// checkProjectIdle refuses to suspend a project's VM while programs run in its mounts. Trying to
-// unmount would also detect them, but would briefly take the guest_only directories away from a
-// server.
-func (m *Manager) checkProjectIdle(ctx context.Context, r *state.Record) error {
-	paths := mountPoints(r.Shares)
-	if r.Project == nil || len(paths) == 0 {
-		return nil
-	}
-	g, err := m.Enter(ctx, r.Name)
-	if err != nil {
-		return err
-	}
-	defer g.Close()
-	programs, err := g.Busy(ctx, paths)
-	if err != nil {
-		return ccloudvm.GuestError(err, "cannot list the programs in %s: %v", r.Name, err)
-	}
-	if len(programs) == 0 {
-		return nil
-	}
-	return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(
-		"%s cannot be suspended while a mounted directory is in use by %.200s: end these programs, which may be the project's servers, or shut the VM down with `ccloudvm stop %[1]s`",
-		r.Name, terminal.Printable(strings.Join(programs, ", ")))}
-}
-
-// ShareAndBind is [Draft.Share] for a guest that will not become a layer. It also sets the
+// shareAndBind is [Draft.Share] for a guest that will not become a layer. It also sets the
 // project's bind mounts, which saves a connection later.
-func (d *Draft) ShareAndBind(ctx context.Context, g *guestos.Guest, report Report) error {
+func (d *Draft) shareAndBind(ctx context.Context, g *guestos.Guest, report Report) error {
 	if err := d.Share(ctx, g, report); err != nil || !d.Record.HasBinds() {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
@@ -33,7 +32,7 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 	}
 	defer monitor.Close()
 	err = errors.Join(os.Link(own, kept), disks.Overlay(ctx, kept, next, r.Spec.VM.DiskGiB))
-	if err == nil && l.Memory != nil && (d.m.unshare(ctx, r) != nil || unplug(ctx, monitor) != nil || d.prepareSnapshot(ctx) != nil) {
+	if err == nil && l.Memory != nil && (d.m.unshare(ctx, r, "cached") != nil || unplug(ctx, monitor) != nil || d.prepareSnapshot(ctx) != nil) {
 		l.Memory = nil // a device is busy, or the guest could not be woken
 	}
 	if err == nil {
@@ -55,9 +54,12 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 		}
 	}
 	dir := d.m.Layout.Layers().Path(l.Name)
-	saved := err == nil && l.Memory != nil && d.saveRAM(ctx, monitor, dir, l.Memory) == nil
+	saved, unsaved := state.Suspension{}, error(os.ErrNotExist)
+	if err == nil && l.Memory != nil {
+		saved, unsaved = d.saveRAM(ctx, monitor, dir)
+	}
 	lost = d.proceed(ctx, monitor)
-	if !saved || d.finishRAM(ctx, dir, l.Memory) != nil {
+	if unsaved != nil || d.finishLayerRAM(ctx, l, saved) != nil {
 		l.Memory = nil
 		os.Remove(filepath.Join(dir, layer.MemoryFile))
 	}
@@ -102,33 +104,13 @@ func (d *Draft) proceed(ctx context.Context, monitor *qemu.Monitor) error {
 	return d.m.share(ctx, g, r, nil)
 }
 
-// saveRAM saves the paused guest's RAM in a directory, and describes it in memory.
-func (d *Draft) saveRAM(ctx context.Context, monitor *qemu.Monitor, dir string, memory *layer.Memory) (err error) {
-	r := d.m.Layout.AsStarted(d.Record)
-	ctx, cancel := context.WithTimeout(ctx, state.StateLimit(r.Spec.VM.MemMiB))
-	defer cancel()
-	if memory.Machine, err = monitor.MachineType(ctx); err != nil {
-		return err
-	}
-	if memory.Features, err = supervisor.HostFeatures(ctx, monitor, memory.Accelerator); err != nil {
-		return err
-	}
-	file, err := os.OpenFile(filepath.Join(dir, layer.MemoryFile), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
-	if err != nil {
-		return err
-	}
-	return errors.Join(supervisor.SaveState(ctx, d.m.Layout, monitor, r, file), file.Close())
-}
-
-// finishRAM does the part of saving for which the guest need not be paused.
-func (d *Draft) finishRAM(ctx context.Context, dir string, memory *layer.Memory) error {
-	if !d.m.Layout.AsStarted(d.Record).UsesVirtiofs() { // its RAM is shared with virtiofsd
-		if err := disks.SplitMemory(ctx, dir, memory); err != nil {
-			d.m.Log.Debug("VMs will copy the RAM snapshot instead of mapping it", "err", err)
-		}
-	}
-	now, err := layer.StateOf(filepath.Join(dir, memory.File()))
-	memory.Bytes = now.Bytes
+// finishLayerRAM completes the RAM snapshot in a layer's directory, and its description.
+func (d *Draft) finishLayerRAM(ctx context.Context, l *layer.Layer, saved state.Suspension) error {
+	dir, memory := d.m.Layout.Layers().Path(l.Name), l.Memory
+	d.splitRAM(ctx, dir, &saved)
+	rest, err := layer.StateOf(filepath.Join(dir, layer.StateFile(saved.Split)))
+	ram, _ := layer.StateOf(filepath.Join(dir, layer.RAMFile)) // absent unless it is split
+	memory.Machine, memory.Features, memory.Bytes, memory.RAMBytes = saved.Machine, saved.Features, rest.Bytes, ram.Bytes
 	return err
 }
 
@@ -147,19 +129,10 @@ func (d *Draft) RoomForMemory() bool {
 // LoadMemory makes the next launch resume from a layer's RAM snapshot.
 func (d *Draft) LoadMemory(from *layer.Layer) error {
 	r, memory := d.Record, from.Memory
-	err := os.Link(d.m.Layout.Layers().Path(from.Name, memory.File()), d.file(state.MemoryFile))
-	if err == nil && memory.RAMBytes != 0 {
-		err = os.Link(d.m.Layout.Layers().Path(from.Name, layer.RAMFile), d.file(state.RAMFile))
-	}
-	if err != nil {
-		return ccloudvm.HostError("cannot use the RAM snapshot", err)
-	}
-	s := state.Suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, Features: memory.Features,
-		VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true, Guestd: true, Split: memory.RAMBytes != 0}
-	if err := state.WriteJSON(d.file(state.SuspendedFile), s); err != nil {
-		return ccloudvm.HostError("cannot use the RAM snapshot", err)
-	}
-	return nil
+	return d.loadRAM(d.m.Layout.Layers().Path(from.Name), state.Suspension{
+		Machine: memory.Machine, Accelerator: memory.Accelerator, Features: memory.Features, Split: memory.RAMBytes != 0,
+		VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true, Guestd: true,
+	})
 }
 
 // Shape is a digest of the guest's virtual hardware and of what runs it. A RAM snapshot can be

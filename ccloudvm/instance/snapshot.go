@@ -1,10 +1,12 @@
 package instance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/disks"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
@@ -21,71 +24,142 @@ import (
 type Snapshot struct {
 	Name    string    `json:"name"`
 	Created time.Time `json:"created"`
+	Memory  bool      `json:"memory"` // the guest's RAM was saved with it
 }
 
 // Snapshots lists the snapshots of an instance, oldest first.
-func (m *Manager) Snapshots(ctx context.Context, name string) ([]Snapshot, error) {
+func (m *Manager) Snapshots(name string) ([]Snapshot, error) {
 	if _, err := m.Layout.Load(name); err != nil {
 		return nil, err
 	}
-	info, err := m.Disks().Inspect(ctx, name)
+	info, err := m.Disks().Inspect(name)
 	if err != nil {
 		return nil, err
 	}
 	list := []Snapshot{}
 	for _, s := range info.Snapshots {
 		if s.Name != scratchSnapshot {
-			list = append(list, Snapshot{s.Name, time.Unix(s.Seconds, 0)})
+			list = append(list, Snapshot{s.Name, s.Created.Truncate(time.Second), m.checkpointOf(name, s) != nil})
 		}
 	}
 	return list, nil
 }
 
-// TakeSnapshot creates a snapshot and returns its name, which is generated if snapshot is empty. A
-// snapshot of a running instance is crash-consistent.
-func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string) (string, error) {
-	err := m.onDisk(ctx, name, "snapshot create", func(r *state.Record, monitor *qemu.Monitor) (err error) {
-		snapshot, err = m.takeSnapshot(ctx, r, monitor, snapshot, "snapshot")
+// checkpointOf describes the memory of a snapshot, or returns nil if it has none.
+func (m *Manager) checkpointOf(name string, s disks.Snapshot) *state.Checkpoint {
+	var c state.Checkpoint
+	if state.CheckName(s.Name) != nil || state.ReadJSON(m.Layout.SnapshotPath(name, s.Name, state.CheckpointFile), &c) != nil || !c.Disk.Equal(s.Created) {
+		return nil
+	}
+	return &c
+}
+
+// TakeSnapshot creates a snapshot and returns its name, which is generated if snapshot is empty.
+// Without its memory, a snapshot of a running instance is crash-consistent.
+func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string, memory bool) (string, error) {
+	err := m.locked(ctx, name, "snapshot create", func(d *Draft) (err error) {
+		if _, suspended := m.Layout.Suspension(name); memory && !suspended && !d.Running() {
+			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is stopped, so it has no memory to save: start it with `%s`, or leave out --memory", name, m.StartCommand(name))}
+		}
+		if snapshot, err = d.nameSnapshot(snapshot, "snapshot"); err != nil {
+			return err
+		}
+		if !memory {
+			return d.snapshotDisk(ctx, snapshot)
+		}
+		if _, err = d.snapshotWithMemory(ctx, snapshot, true); err != nil {
+			err = errors.Join(otherwise(err, "leave out --memory to save only the disk"), d.dropSnapshot(context.WithoutCancel(ctx), snapshot))
+		}
 		return err
 	})
 	return snapshot, err
 }
 
-// takeSnapshot is TakeSnapshot for a locked instance. A generated name begins with prefix.
-func (m *Manager) takeSnapshot(ctx context.Context, r *state.Record, monitor *qemu.Monitor, snapshot, prefix string) (string, error) {
-	list, err := m.Snapshots(ctx, r.Name)
+// nameSnapshot checks or generates the name of a new snapshot, and saves its settings, which do no
+// harm without a snapshot. A generated name begins with prefix.
+func (d *Draft) nameSnapshot(snapshot, prefix string) (string, error) {
+	r := d.Record
+	info, err := d.m.Disks().Inspect(r.Name)
 	if err != nil {
 		return "", err
 	}
 	taken := func(s string) bool {
-		return slices.ContainsFunc(list, func(other Snapshot) bool { return other.Name == s })
+		return slices.ContainsFunc(info.Snapshots, func(other disks.Snapshot) bool { return other.Name == s })
 	}
 	if snapshot == "" {
 		for n := 1; snapshot == "" || taken(snapshot); n++ {
 			snapshot = prefix + strconv.Itoa(n)
 		}
 	}
-	if taken(snapshot) {
-		return "", &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: fmt.Sprintf("%s already has a snapshot named %s", r.Name, snapshot)}
-	}
 	if err := state.CheckName(snapshot); err != nil {
 		return "", &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("invalid snapshot name %q: use up to 63 letters, digits and dashes", snapshot)}
 	}
-	// Saved first: settings without a snapshot do no harm.
+	if taken(snapshot) {
+		return "", &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: fmt.Sprintf("%s already has a snapshot named %s", r.Name, snapshot)}
+	}
 	if r.Snapshots == nil {
 		r.Snapshots = map[string]state.SnapshotSettings{}
 	}
 	r.Snapshots[snapshot] = state.SnapshotSettings{CPUs: r.Spec.VM.CPUs, MemMiB: r.Spec.VM.MemMiB, Due: r.Due}
-	if err := m.Layout.Save(r); err != nil {
-		return "", err
+	return snapshot, d.Save()
+}
+
+func (d *Draft) snapshotDisk(ctx context.Context, snapshot string) error {
+	if !d.Running() {
+		return d.m.Disks().Change(ctx, d.Record, []string{"snapshot", "-c", snapshot})
 	}
-	if monitor == nil {
-		return snapshot, m.Disks().Change(ctx, r, []string{"snapshot", "-c", snapshot})
+	if err := d.m.flush(ctx, d.Record); err != nil {
+		return err
 	}
-	if err := m.flush(ctx, r); err != nil {
-		return "", err
+	return d.withMonitor(ctx, func(monitor *qemu.Monitor) error { return monitor.SnapshotDisk(ctx, disks.DiskNode, snapshot) })
+}
+
+// snapshotWithMemory saves a running or suspended instance. split prepares the RAM for machines
+// that map it. After an error, the caller must drop the snapshot.
+func (d *Draft) snapshotWithMemory(ctx context.Context, snapshot string, split bool) (*state.Checkpoint, error) {
+	r := d.Record
+	d.sweepSnapshots()
+	dir := d.m.Layout.SnapshotPath(r.Name, snapshot)
+	saved, suspended := d.m.Layout.Suspension(r.Name)
+	var err error
+	if suspended && !d.Running() && len(saved.VM.Drives) == 0 {
+		err = errors.Join(os.MkdirAll(dir, 0o700), os.Link(d.file(state.MemoryFile), filepath.Join(dir, layer.StateFile(saved.Split))), d.snapshotDisk(ctx, snapshot))
+		if err == nil && saved.Split {
+			err = os.Link(d.file(state.RAMFile), filepath.Join(dir, layer.RAMFile))
+		}
+	} else {
+		saved, err = d.checkpoint(ctx, snapshot, dir)
 	}
-	return snapshot, monitor.SnapshotDisk(ctx, disks.DiskNode, snapshot)
+	if err != nil {
+		return nil, err
+	}
+	if split && !saved.Split {
+		d.splitRAM(ctx, dir, &saved)
+	}
+	disk, err := d.m.findSnapshot(r.Name, snapshot)
+	if err != nil || ctx.Err() != nil {
+		return nil, cmp.Or(err, context.Cause(ctx))
+	}
+	c := &state.Checkpoint{Suspension: saved, Disk: disk.Created, SharePorts: r.SharePorts}
+	if snapshot == scratchSnapshot {
+		return c, nil
+	}
+	if err := syncFile(filepath.Join(dir, layer.StateFile(saved.Split))); err != nil {
+		return nil, err
+	}
+	return c, state.WriteJSON(filepath.Join(dir, state.CheckpointFile), c)
+}
+
+// sweepSnapshots removes saved RAM that belongs to no snapshot, as after a killed command.
+func (d *Draft) sweepSnapshots() {
+	name := d.Record.Name
+	list, err := d.m.Snapshots(name)
+	dirs, _ := os.ReadDir(d.m.Layout.SnapshotPath(name, "")) // there may be none
+	for _, dir := range dirs {
+		if err == nil && !slices.ContainsFunc(list, func(s Snapshot) bool { return s.Memory && s.Name == dir.Name() }) {
+			os.RemoveAll(d.m.Layout.SnapshotPath(name, dir.Name()))
+		}
+	}
 }
 
 // flush makes the guest write its page cache to the disk.
@@ -100,105 +174,47 @@ func (m *Manager) flush(ctx context.Context, r *state.Record) error {
 	return g.Run(ctx, guest.Command{Argv: []string{"sync"}})
 }
 
-// RestoreSnapshot returns a stopped instance to a snapshot: the disk's content and size, the CPUs
-// and the memory size. The disk's current content is lost, except that an instance with a copy of
-// a checkout gets a snapshot of it first: the guest may have work that the host lacks.
-func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) error {
-	return m.onDisk(ctx, name, "snapshot restore", func(r *state.Record, monitor *qemu.Monitor) error {
-		id, err := m.snapshotID(ctx, name, snapshot)
-		if err != nil {
-			return err
-		}
-		if _, suspended := m.Layout.Suspension(name); suspended || monitor != nil {
-			state := ccloudvm.StateRunning
-			if suspended {
-				state = ccloudvm.StateSuspended
-			}
-			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %s: stop it with `ccloudvm stop %[1]s`, then restore the snapshot", name, state)}
-		}
-		if r.Copy != nil {
-			if err := m.keepDisplaced(ctx, r); err != nil {
-				return err
-			}
-		}
-		// -a looks for an ID first and then for a name, and a name may be another snapshot's ID.
-		if err := m.Disks().Change(ctx, r, []string{"snapshot", "-a", id}); err != nil {
-			return err
-		}
-		info, err := m.Disks().Inspect(context.WithoutCancel(ctx), name)
-		if err != nil {
-			return err
-		}
-		r.Spec.VM.DiskGiB = info.GiB()
-		if then, ok := r.Snapshots[snapshot]; ok { // earlier releases saved none
-			r.Spec.VM.CPUs, r.Spec.VM.MemMiB, r.Due = then.CPUs, then.MemMiB, then.Due
-			then.Displaced = false
-			r.Snapshots[snapshot] = then
-		}
-		return m.Layout.Save(r)
-	})
-}
-
-// keepDisplaced takes a snapshot of the disk that a restore is about to replace.
-func (m *Manager) keepDisplaced(ctx context.Context, r *state.Record) error {
-	kept, err := m.takeSnapshot(ctx, r, nil, "", "before-restore")
-	if err != nil {
-		return err
-	}
-	settings := r.Snapshots[kept]
-	settings.Displaced = true
-	r.Snapshots[kept] = settings
-	m.Waiting.say(Message, "%s may have work that you have not fetched, so its disk is kept as the snapshot %s: %s", r.Name, kept, displacedRemedy(r.Name, kept))
-	return m.Layout.Save(r)
-}
-
-// checkDisplaced returns an error if the instance has a snapshot that is marked Displaced.
-func (m *Manager) checkDisplaced(ctx context.Context, r *state.Record) error {
-	for _, snapshot := range slices.Sorted(maps.Keys(r.Snapshots)) {
-		if !r.Snapshots[snapshot].Displaced {
-			continue
-		}
-		if _, err := m.snapshotID(ctx, r.Name, snapshot); !errors.Is(err, ccloudvm.ErrNotFound) {
-			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("the snapshot %s of %s may have work that you have not fetched: %s", snapshot, r.Name, displacedRemedy(r.Name, snapshot))}
-		}
-	}
-	return nil
-}
-
-func displacedRemedy(name, snapshot string) string {
-	return fmt.Sprintf("get it back with `ccloudvm snapshot restore %s %s`, or discard it with `ccloudvm snapshot delete %[1]s %[2]s`", name, snapshot)
-}
-
 // DeleteSnapshot deletes a snapshot without changing the disk's current content.
 func (m *Manager) DeleteSnapshot(ctx context.Context, name, snapshot string) error {
-	return m.onDisk(ctx, name, "snapshot delete", func(r *state.Record, monitor *qemu.Monitor) error {
-		_, err := m.snapshotID(ctx, name, snapshot)
-		if err != nil {
+	defer m.sweepForks(ctx)
+	return m.locked(ctx, name, "snapshot delete", func(d *Draft) error {
+		if _, err := m.findSnapshot(name, snapshot); err != nil {
 			return err
 		}
-		if monitor != nil {
-			err = monitor.DropSnapshot(ctx, disks.DiskNode, snapshot)
-		} else { // unlike -a, -d takes only names
-			err = m.Disks().Change(ctx, r, []string{"snapshot", "-d", snapshot})
-		}
-		if err != nil {
-			return err
-		}
-		delete(r.Snapshots, snapshot)
-		return m.Layout.Save(r)
+		return d.dropSnapshot(ctx, snapshot)
 	})
 }
 
-// snapshotID returns QEMU's ID of the named snapshot.
-func (m *Manager) snapshotID(ctx context.Context, name, snapshot string) (string, error) {
-	info, err := m.Disks().Inspect(ctx, name)
+// dropSnapshot removes whatever exists of a snapshot.
+func (d *Draft) dropSnapshot(ctx context.Context, snapshot string) error {
+	r := d.Record
+	_, err := d.m.findSnapshot(r.Name, snapshot)
+	switch {
+	case errors.Is(err, ccloudvm.ErrNotFound):
+		err = nil
+	case err != nil:
+	case d.Running():
+		err = d.withMonitor(ctx, func(monitor *qemu.Monitor) error { return monitor.DropSnapshot(ctx, disks.DiskNode, snapshot) })
+	default: // unlike -a, -d takes only names
+		err = d.m.Disks().Change(ctx, r, []string{"snapshot", "-d", snapshot})
+	}
+	d.sweepSnapshots()
+	if _, found := r.Snapshots[snapshot]; err != nil || !found {
+		return err
+	}
+	delete(r.Snapshots, snapshot)
+	return d.Save()
+}
+
+func (m *Manager) findSnapshot(name, snapshot string) (disks.Snapshot, error) {
+	info, err := m.Disks().Inspect(name)
 	if err != nil {
-		return "", err
+		return disks.Snapshot{}, err
 	}
 	var names []string
 	for _, s := range info.Snapshots {
 		if s.Name == snapshot {
-			return s.ID, nil
+			return s, nil
 		}
 		names = append(names, s.Name)
 	}
@@ -206,34 +222,50 @@ func (m *Manager) snapshotID(ctx context.Context, name, snapshot string) (string
 	if near := yamlfile.Nearest(snapshot, names); len(near) > 0 {
 		text += ": did you mean " + near[0] + "?"
 	}
-	return "", &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: text}
+	return disks.Snapshot{}, &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: text}
 }
 
-// onDisk calls work with the instance locked. monitor is nil if the instance is not running.
-func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *state.Record, monitor *qemu.Monitor) error) error {
+// locked calls work with the instance locked.
+func (m *Manager) locked(ctx context.Context, name, verb string, work func(*Draft) error) error {
 	held, r, err := m.Layout.Take(ctx, name, verb)
 	if err != nil {
 		return err
 	}
 	defer held.Release()
-	running, err := m.clearAway(ctx, name)
-	if err != nil {
-		return err
+	return (&Draft{Record: r, m: m}).do(ctx, "cannot change "+name, work)
+}
+
+// do calls work once a locked instance is either off or running normally. failure introduces an
+// unexpected error.
+func (d *Draft) do(ctx context.Context, failure string, work func(*Draft) error) error {
+	_, err := d.m.clearAway(ctx, d.Record.Name)
+	if err == nil {
+		_, err = d.m.mend(ctx, d.Record)
 	}
-	var monitor *qemu.Monitor
-	if running {
-		if _, err := m.mend(ctx, r); err != nil {
-			return err
-		}
-		if monitor, err = qemu.Dial(ctx, m.Layout.Socket(name, state.CommandSocket)); err != nil {
-			return ccloudvm.HostError("QEMU is not responding", err)
-		}
-		defer monitor.Close()
+	if err == nil {
+		err = work(d)
 	}
-	err = work(r, monitor)
-	var known *ccloudvm.Error
-	if err != nil && !errors.As(err, &known) && !errors.Is(err, ccloudvm.ErrInvalid) && ctx.Err() == nil {
-		return ccloudvm.HostError("cannot change "+name, err)
+	if err != nil && !errors.As(err, new(*ccloudvm.Error)) && !errors.Is(err, ccloudvm.ErrInvalid) && ctx.Err() == nil {
+		return ccloudvm.HostError(failure, err)
 	}
 	return err
+}
+
+// onDisk is locked for work that needs QEMU's monitor, which is nil if the instance is not running.
+func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *state.Record, monitor *qemu.Monitor) error) error {
+	return m.locked(ctx, name, verb, func(d *Draft) error {
+		if !d.Running() {
+			return work(d.Record, nil)
+		}
+		return d.withMonitor(ctx, func(monitor *qemu.Monitor) error { return work(d.Record, monitor) })
+	})
+}
+
+func (d *Draft) withMonitor(ctx context.Context, work func(*qemu.Monitor) error) error {
+	monitor, err := qemu.Dial(ctx, d.m.Layout.Socket(d.Record.Name, state.CommandSocket))
+	if err != nil {
+		return ccloudvm.HostError("QEMU is not responding", err)
+	}
+	defer monitor.Close()
+	return work(monitor)
 }

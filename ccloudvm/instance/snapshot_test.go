@@ -20,7 +20,7 @@ func TestSnapshotsAreFoundByName(t *testing.T) {
 	for i, name := range names {
 		_, err := m.Edit(ctx, "web", state.Overrides{DiskGiB: 10 + i, MemMiB: 200 + i}, Removal{})
 		require.NoError(t, err)
-		_, err = m.TakeSnapshot(ctx, "web", name)
+		_, err = m.TakeSnapshot(ctx, "web", name, false)
 		require.NoError(t, err)
 	}
 	for _, i := range []int{1, 2, 0} {
@@ -42,7 +42,7 @@ func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
 	disk := func(command string) error {
 		return exec.Command("qemu-io", "-c", command, m.Layout.File("web", state.DiskFile)).Run()
 	}
-	_, err = m.TakeSnapshot(ctx, "web", "clean")
+	_, err = m.TakeSnapshot(ctx, "web", "clean", false)
 	require.NoError(t, err)
 	require.NoError(t, disk("write -P 7 0 512"))
 	for _, snapshot := range []string{"clean", "clean", "before-restore1"} {
@@ -64,5 +64,5 @@ func TestRestoreKeepsTheWorkInACopy(t *testing.T) {
 	}
 	r, err = m.Layout.Load("web")
 	require.NoError(t, err)
-	require.NoError(t, m.checkDisplaced(ctx, r))
+	require.NoError(t, m.checkDisplaced(r))
 }

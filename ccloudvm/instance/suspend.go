@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
-	"github.com/ciaocloud/ciao/ccloudvm/supervisor"
 )
 
 // flushLimit bounds the sync before a guest is suspended.
@@ -40,10 +38,12 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 	if free, err := state.FreeMiB(m.Layout.Dir(name)); err == nil && free < started.Spec.VM.MemMiB {
 		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("the memory of %s may need %d MiB of disk space, but only %d MiB are free: free some space", name, started.Spec.VM.MemMiB, free)}
 	}
-	if err := m.checkProjectIdle(ctx, r); err != nil {
-		return err
+	if r.Project != nil {
+		if err := m.checkIdle(ctx, r, "suspended"); err != nil {
+			return otherwise(err, "shut the VM down with `ccloudvm stop "+name+"`")
+		}
 	}
-	if err := m.unshare(ctx, r); err != nil {
+	if err := m.unshare(ctx, r, "suspended"); err != nil {
 		return err
 	}
 	if status == qemu.Running {
@@ -53,7 +53,7 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 		_ = m.flush(limited, r)
 		cancel()
 	}
-	if err := m.saveMemory(ctx, started); err != nil {
+	if err := m.saveMemory(ctx, r); err != nil {
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), state.DestroyLimit)
 		defer cancel()
 		return errors.Join(ccloudvm.HostError(name+" cannot be suspended and is still running", err), m.goOn(undo, r))
@@ -64,8 +64,6 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 
 // saveMemory pauses the guest and saves its memory.
 func (m *Manager) saveMemory(ctx context.Context, r *state.Record) error {
-	ctx, cancel := context.WithTimeout(ctx, state.StateLimit(r.Spec.VM.MemMiB))
-	defer cancel()
 	monitor, err := qemu.Dial(ctx, m.Layout.Socket(r.Name, state.CommandSocket))
 	if err != nil {
 		return err
@@ -74,31 +72,15 @@ func (m *Manager) saveMemory(ctx context.Context, r *state.Record) error {
 	if err := unplug(ctx, monitor); err != nil {
 		return err
 	}
-	s := state.Suspension{VM: r.Spec.VM, Shares: r.Shares, At: time.Now()}
-	if s.Machine, err = monitor.MachineType(ctx); err != nil {
-		return err
+	d := &Draft{Record: r, m: m}
+	s, err := d.saveRAM(ctx, monitor, m.Layout.Dir(r.Name))
+	if err == nil {
+		err = syncFile(d.file(state.MemoryFile))
 	}
-	run, err := m.Layout.Run(r.Name)
 	if err != nil {
 		return err
 	}
-	s.Accelerator, s.Woken, s.VGA, s.FreePages, s.Guestd = run.Accelerator, run.Woken, run.VGA, run.FreePages, run.Guestd
-	if s.Features, err = supervisor.HostFeatures(ctx, monitor, run.Accelerator); err != nil {
-		return err
-	}
-	file, err := os.OpenFile(m.Layout.File(r.Name, state.MemoryFile), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(supervisor.SaveState(ctx, m.Layout, monitor, r, file), file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return state.WriteJSON(m.Layout.File(r.Name, state.SuspendedFile), s)
-}
-
-// unplug removes the devices that a resumed machine does not start with.
-func unplug(ctx context.Context, monitor *qemu.Monitor) error {
-	return errors.Join(monitor.RemoveShares(ctx, nil, state.DestroyLimit), monitor.RemoveChannels(ctx, true))
+	return state.WriteJSON(d.file(state.SuspendedFile), s)
 }
 
 // goOn undoes a failed suspend.

@@ -85,7 +85,7 @@ func tinyDiskFor(t *testing.T, m *Manager, architecture, name string, networks .
 	if network == nil {
 		network = []byte("version: 2\nethernets: {eth0: {dhcp4: true}}\n")
 	}
-	r.Address, err = chooseAddress(54322, nil, r.Spec.VM.Ports)
+	r.Address, err = chooseAddress(54322, nil, r.Spec.VM.Ports, nil)
 	must(err)
 	must(os.MkdirAll(m.Layout.Dir(name), 0o700))
 	must(image.Overlay(t.Context(), r.Image, m.Layout.File(name, state.DiskFile), 1<<30))
@@ -161,9 +161,9 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	}
 
 	inside(t, m, "vm", "echo before > /root/file")
-	first, err := m.TakeSnapshot(ctx, "vm", "")
+	first, err := m.TakeSnapshot(ctx, "vm", "", false)
 	must(err)
-	_, err = m.TakeSnapshot(ctx, "vm", "1") // QEMU's ID of the first
+	_, err = m.TakeSnapshot(ctx, "vm", "1", false) // QEMU's ID of the first
 	must(err)
 	must(m.DeleteSnapshot(ctx, "vm", "1"))
 	if err := m.RestoreSnapshot(ctx, "vm", first); !errors.Is(err, ccloudvm.ErrState) {
@@ -200,7 +200,7 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 
 	must(m.RestoreSnapshot(ctx, "vm", first))
 	must(m.DeleteSnapshot(ctx, "vm", first))
-	if list, err := m.Snapshots(ctx, "vm"); err != nil || len(list) > 0 {
+	if list, err := m.Snapshots("vm"); err != nil || len(list) > 0 {
 		t.Errorf("snapshots after the only one was deleted: %v, %v", list, err)
 	}
 	_, err = m.Start(ctx, "vm", state.Overrides{}, nil)

@@ -45,6 +45,8 @@ type Layer struct {
 	Inputs    []Input     `json:"inputs,omitempty"`
 	// Install is set if the layer adds a project's dependencies to the set-up below it.
 	Install *Install `json:"install,omitempty"`
+	// Fork marks a copy of a user's disk. Only its forks use it, and it is deleted with them.
+	Fork bool `json:"fork,omitempty"`
 	// SetUp is when the set-up ran. A layer on top of another one inherits it.
 	SetUp   time.Time `json:"set_up,omitzero"`
 	Created time.Time `json:"created"`
@@ -69,9 +71,9 @@ type Memory struct {
 	Features []string `json:"features,omitempty"`
 }
 
-// File returns the name of the file that QEMU loads.
-func (m *Memory) File() string {
-	if m.RAMBytes != 0 {
+// StateFile returns the name of the file that QEMU loads.
+func StateFile(split bool) string {
+	if split {
 		return DevicesFile
 	}
 	return MemoryFile
@@ -132,17 +134,21 @@ func (s Store) List() []Layer {
 	entries, _ := os.ReadDir(s.Path("")) // there may be none yet
 	var list []Layer
 	for _, e := range entries {
-		if !e.IsDir() {
-			continue
+		if e.IsDir() {
+			list = append(list, s.Load(e.Name()))
 		}
-		one, err := statefile.ReadJSON[Layer](s.Path(e.Name(), layerFile))
-		one.Name = e.Name()
-		if err != nil || strings.HasPrefix(e.Name(), ".") {
-			one.Ready = false
-		}
-		list = append(list, one)
 	}
 	return list
+}
+
+// Load returns a layer. One that cannot be read is not ready.
+func (s Store) Load(name string) Layer {
+	one, err := statefile.ReadJSON[Layer](s.Path(name, layerFile))
+	one.Name = name
+	if err != nil || strings.HasPrefix(name, ".") {
+		one.Ready = false
+	}
+	return one
 }
 
 // Save writes a layer's description.
@@ -163,7 +169,7 @@ func (s Store) Remove(name string) error {
 func (s Store) Usable() []Layer {
 	var list []Layer
 	for _, one := range s.List() {
-		if one.Ready && s.whole(one) {
+		if one.Ready && !one.Fork && s.whole(one) {
 			list = append(list, s.withoutDamage(one))
 		}
 	}
@@ -173,7 +179,7 @@ func (s Store) Usable() []Layer {
 // withoutDamage drops a RAM snapshot that is incomplete, as after a crash of the host.
 func (s Store) withoutDamage(one Layer) Layer {
 	if m := one.Memory; m != nil {
-		state, err := StateOf(s.Path(one.Name, m.File()))
+		state, err := StateOf(s.Path(one.Name, StateFile(m.RAMBytes != 0)))
 		ram, _ := StateOf(s.Path(one.Name, RAMFile))
 		if err != nil || state.Bytes != m.Bytes || ram.Bytes != m.RAMBytes {
 			one.Memory = nil

@@ -52,7 +52,7 @@ func superfluous(layers []Layer, users map[string][]string, left limits) (names 
 			at.locks, slots = l.Install.Locks, &left.installs
 		}
 		if chain, bytes := added(l); !kept[l.Name] {
-			if !l.Ready || taken[at] || *slots == 0 || bytes > left.bytes && !first {
+			if !l.Ready || l.Fork || taken[at] || *slots == 0 || bytes > left.bytes && !first {
 				continue
 			}
 			hold(chain, bytes)

@@ -78,7 +78,7 @@ func needsRestart(from, to ccloudvm.VM) bool {
 
 // inPlace are the keys whose changes can be applied to an existing VM, or do not affect it.
 var inPlace = []string{
-	"workload", "base_image_name", "cache_ignore", "packages", "tools", "per_boot", "vm.mem_mib", "vm.cpus", "vm.disk_gib",
+	"workload", "base_image_name", "cache_ignore", "packages", "tools", "per_boot", "per_fork", "vm.mem_mib", "vm.cpus", "vm.disk_gib",
 	"vm.auto_ports", "vm.ports", "vm.mounts", "vm.drives", "vm.networks", "vm.qemuport", "vm.egress",
 }
 

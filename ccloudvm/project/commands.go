@@ -43,7 +43,7 @@ type VM struct {
 }
 
 func newVM(i ccloudvm.Instance, m machine, booted bool) VM {
-	vm := VM{Name: i.Name, Tools: m.link.Applied.Tools, dir: m.workDir, patience: 10 * time.Second}
+	vm := VM{Name: i.Name, Tools: m.link.Applied.Tools, dir: m.workDir, patience: patienceFor(i)}
 	vm.Localhost, vm.DevContainer = m.link.Localhost != nil, m.DevContainer != ""
 	if vm.DevContainer {
 		vm.commands = []command{{text: guest.Quote(guestos.DevContainerProgram, "up", m.DevContainer)}}
@@ -51,10 +51,15 @@ func newVM(i ccloudvm.Instance, m machine, booted bool) VM {
 	vm.commands = append(vm.commands, parseCommands(m.Up)...)
 	// With tools, a command without & usually installs dependencies, and is not worth a wait.
 	vm.Starting = vm.DevContainer || booted && len(m.Up) > 0 && vm.Tools == nil
-	if strings.HasPrefix(i.Accelerator, "tcg") {
-		vm.patience *= 10
-	}
 	return vm
+}
+
+// patienceFor returns how long a server in the instance may take to start.
+func patienceFor(i ccloudvm.Instance) time.Duration {
+	if strings.HasPrefix(i.Accelerator, "tcg") {
+		return 100 * time.Second
+	}
+	return 10 * time.Second
 }
 
 // firstURLPatience is how long up waits while no server at all listens or answers. Only the ports

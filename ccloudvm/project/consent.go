@@ -63,7 +63,7 @@ func (g *gate) Open(path string) (*os.File, error) {
 // chooseEgress asks about vm.egress.
 var confined = []string{
 	"base_image", "base_image_name", "workload", "inherits", "needs_nested_vm", "packages", "tools", "images",
-	"per_instance", "per_boot", "cache_ignore", "vm.arch", "vm.mem_mib", "vm.cpus", "vm.disk_gib", "vm.auto_ports", "vm.egress",
+	"per_instance", "per_boot", "per_fork", "cache_ignore", "vm.arch", "vm.mem_mib", "vm.cpus", "vm.disk_gib", "vm.auto_ports", "vm.egress",
 }
 
 // sites is the forward of the workload ciao for *.localhost, which browsers look for at 127.0.0.1.

@@ -142,7 +142,7 @@ func TestVMBelongsToItsDirectory(t *testing.T) {
 	f.write("clone/"+File, "version: 1\n")
 	f.resolves("clone", "", "has no VM")
 	f.resolves("clone", "my-app", "my-app <nil>")
-	_, err := f.m.Clone(t.Context(), "my-app", "copy")
+	_, err := f.m.Clone(t.Context(), "my-app", instance.CloneOptions{Names: []string{"copy"}})
 	require.NoError(t, err)
 	f.resolves("outside", "", "specify an instance")
 	require.NoError(t, os.Remove(f.home+"/my app/"+File))

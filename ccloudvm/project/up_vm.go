@@ -127,6 +127,7 @@ func (p *Project) change(ctx context.Context, r *state.Record, m machine, o Opti
 		}
 		link.Applied.VM = fromFile(old.Applied.VM, link.Applied.VM, r.Spec.VM)
 		r.Spec.VM, r.Spec.PerBoot, r.Project = merge(old.Applied.VM, m.link.Applied.VM, r.Spec.VM), link.Applied.PerBoot, &link
+		r.Spec.PerFork = link.Applied.PerFork
 		r.Spec.VM.Egress = m.Workload.Spec.VM.Egress
 	}
 	next := *r

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -59,6 +60,26 @@ func (p *Project) Endpoints(ctx context.Context, vm VM, skip []int) ([]Endpoint,
 	}
 }
 
+// URLs returns the addresses of the web servers in a fork that has just resumed.
+func URLs(ctx context.Context, m *instance.Manager, i ccloudvm.Instance) (urls []string) {
+	ctx, cancel := context.WithTimeout(ctx, patienceFor(i)/5)
+	defer cancel()
+	report, err := m.Ports(ctx, i.Name)
+	for err == nil && report.Limited != "" && wait.Sleep(ctx, 20*time.Millisecond) == nil {
+		report, err = m.Ports(ctx, i.Name)
+	}
+	list := VM{}.endpoints(slices.DeleteFunc(reportable(report, nil), func(f forward.Status) bool {
+		return f.Guest >= firstEphemeralPort || forward.IsServicePort(f.Guest)
+	}))
+	probe(ctx, list, patienceFor(i)/20)
+	for _, e := range list {
+		if e.URL != "" {
+			urls = append(urls, e.URL)
+		}
+	}
+	return urls
+}
+
 // withoutInternal drops the ephemeral ports, unless there are no others.
 func withoutInternal(ports []int) []int {
 	if fixed := slices.DeleteFunc(slices.Clone(ports), func(port int) bool { return port >= firstEphemeralPort }); len(fixed) > 0 {
@@ -90,9 +111,13 @@ func (vm VM) waitFor(list []Endpoint, awaited []int) time.Duration {
 // forwards returns the TCP forwards that up may report.
 func (p *Project) forwards(ctx context.Context, vm VM, skip []int) ([]forward.Status, error) {
 	report, err := p.m.Ports(ctx, vm.Name)
+	return reportable(report, skip), err
+}
+
+func reportable(report forward.Report, skip []int) []forward.Status {
 	return slices.DeleteFunc(report.Forwards, func(f forward.Status) bool {
 		return f.Protocol != ccloudvm.TCP || f.Guest == ccloudvm.SSHPort || f.Address.Is6() || slices.Contains(skip, f.Guest)
-	}), err
+	})
 }
 
 // keepOnLocalhost forwards the guest ports of forwards from localhost, also at later starts.

@@ -32,7 +32,7 @@ func (l Layout) Authority(r *Record) (*egress.Authority, error) {
 	if len(r.ActiveSecrets()) == 0 {
 		return nil, nil
 	}
-	path := l.File(r.Name, authorityFile)
+	path := l.File(r.Name, AuthorityFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if text, err = egress.NewAuthority(r.Name); err == nil {

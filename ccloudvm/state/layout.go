@@ -47,7 +47,8 @@ import (
 //	    runs.lock                held by it while it knows that the guest runs (voucher)
 //	    ssh.config known_hosts   for OpenSSH and editors
 //	    memory suspended.json    the saved state of a suspended guest (Suspension)
-//	    ram                      the main RAM of that state, if it is a layer's and split
+//	    ram                      the main RAM of that state, if it is split
+//	    snapshots/NAME/          the memory of a snapshot: checkpoint.json, and files as in a layer
 //	    checkpointing            exists while a checkpoint has the guest paused or unmounted
 //	    visited                  exists once the user has run a command in the guest
 //	    qemu.*                   package qemu's notes about the process
@@ -74,7 +75,8 @@ const (
 	RAMFile            = "ram"
 	SuspendedFile      = "suspended.json"
 	VisitedFile        = "visited"
-	CheckpointFile     = "checkpointing"
+	CheckpointFile     = "checkpoint.json"
+	CheckpointingFile  = "checkpointing"
 
 	SuperviseSocket = "supervise.qmp"
 	CommandSocket   = "command.qmp"
@@ -237,4 +239,4 @@ const SetUpDisk = "set-up.qcow2"
 // A record has only the names, hosts and placeholders of secrets. The supervisor inherits their
 // values from the command that starts it, and keeps them in memory (ADR 131).
 
-const authorityFile = "egress-ca.pem"
+const AuthorityFile = "egress-ca.pem"

@@ -90,10 +90,14 @@ const allocationWait = time.Minute
 
 // Hold takes the instance's lock for a command.
 func (l Layout) Hold(ctx context.Context, name, verb string) (*Lock, error) {
+	return l.hold(ctx, name, verb, lockWait)
+}
+
+func (l Layout) hold(ctx context.Context, name, verb string, patience time.Duration) (*Lock, error) {
 	if err := l.Prepare(); err != nil {
 		return nil, err
 	}
-	lock, err := Await(ctx, l.Dir(name)+LockSuffix, fmt.Sprintf("ccloudvm %s (process %d)", verb, os.Getpid()), lockWait)
+	lock, err := Await(ctx, l.Dir(name)+LockSuffix, fmt.Sprintf("ccloudvm %s (process %d)", verb, os.Getpid()), patience)
 	if errors.Is(err, errLocked) {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %v: wait until that has finished", name, err), Cause: err}
 	}
@@ -103,12 +107,17 @@ func (l Layout) Hold(ctx context.Context, name, verb string) (*Lock, error) {
 	return lock, nil
 }
 
-// Take is hold for a command that needs the instance's record.
+// Take is Hold for a command that needs the instance's record.
 func (l Layout) Take(ctx context.Context, name, verb string) (*Lock, *Record, error) {
+	return l.TakeWithin(ctx, name, verb, lockWait)
+}
+
+// TakeWithin is Take for a command that waits longer for its turn.
+func (l Layout) TakeWithin(ctx context.Context, name, verb string, patience time.Duration) (*Lock, *Record, error) {
 	if err := CheckName(name); err != nil {
 		return nil, nil, err
 	}
-	lock, err := l.Hold(ctx, name, verb)
+	lock, err := l.hold(ctx, name, verb, patience)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -210,9 +210,16 @@ type SnapshotSettings struct {
 	MemMiB int  `json:"mem_mib"`
 	Due    bool `json:"due,omitempty"`
 
+	// Layer is a copy of the snapshot's disk that its forks share, once there has been one.
+	Layer string `json:"layer,omitempty"`
 	// Displaced marks a snapshot that was taken automatically before a restore. It may hold
 	// unfetched work, so it blocks deleting the instance. Restoring it clears the mark.
 	Displaced bool `json:"displaced,omitempty"`
+}
+
+// Apply gives a record the settings.
+func (s SnapshotSettings) Apply(r *Record) {
+	r.Spec.VM.CPUs, r.Spec.VM.MemMiB, r.Due = s.CPUs, s.MemMiB, s.Due
 }
 
 // IsVirtiofs reports whether virtiofsd serves a share.

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -21,11 +22,27 @@ type Suspension struct {
 	At     time.Time        `json:"at"`
 	// its main RAM is in RAMFile (qemu.SplitRAM)
 	Split bool `json:"split,omitempty"`
+	// the machine maps that file, which others share, instead of copying it
+	Mapped bool `json:"mapped,omitempty"`
 	// the memory is, or once was, that of another instance (qemu.Machine.FormerNetwork)
 	Woken     bool `json:"woken,omitempty"`
 	VGA       bool `json:"vga,omitempty"`        // as in Run
 	FreePages bool `json:"free_pages,omitempty"` // as in Run
 	Guestd    bool `json:"guestd,omitempty"`     // as in Run
+}
+
+// A Checkpoint describes the memory that was saved with a snapshot. Its file is written last.
+type Checkpoint struct {
+	Suspension
+	// Disk is when the disk's snapshot was created. Earlier releases know nothing of the memory, and
+	// may have replaced that snapshot by another of the same name.
+	Disk       time.Time `json:"disk"`
+	SharePorts int       `json:"share_ports"`
+}
+
+// SnapshotPath returns the path of the directory with a snapshot's memory, or of a file in it.
+func (l Layout) SnapshotPath(name, snapshot string, file ...string) string {
+	return filepath.Join(append([]string{l.Dir(name), "snapshots", snapshot}, file...)...)
 }
 
 // Suspension describes the saved memory of a suspended instance.

@@ -32,9 +32,10 @@ func SaveState(ctx context.Context, l state.Layout, monitor *qemu.Monitor, r *st
 }
 
 // mapsRAM reports whether the machine maps its saved RAM instead of copying it. Such a machine
-// cannot return free pages to the host or use huge pages, so only a throw-away VM does (ADR 138).
+// cannot return free pages to the host or use huge pages, so only throw-away VMs and sets of
+// forks do (ADR 138).
 func (s *supervisor) mapsRAM(saved state.Suspension) bool {
-	return saved.Split && s.record.Throwaway.Owned()
+	return saved.Split && (saved.Mapped || s.record.Throwaway.Owned())
 }
 
 // restoreState loads what SaveState wrote.

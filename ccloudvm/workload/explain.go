@@ -51,6 +51,7 @@ func (w *Workload) Explain(ws Workspace) (Explanation, error) {
 	origins(w, e, "cache_ignore", w.Spec.CacheIgnore, func(s ccloudvm.Spec) []string { return s.CacheIgnore })
 	origins(w, e, "per_instance", w.Spec.PerInstance, func(s ccloudvm.Spec) []ccloudvm.Command { return s.PerInstance })
 	origins(w, e, "per_boot", w.Spec.PerBoot, func(s ccloudvm.Spec) []ccloudvm.Command { return s.PerBoot })
+	origins(w, e, "per_fork", w.Spec.PerFork, func(s ccloudvm.Spec) []ccloudvm.Command { return s.PerFork })
 	origins(w, e, "vm.ports", vm.Ports, func(s ccloudvm.Spec) []ccloudvm.Port { return s.VM.Ports })
 	origins(w, e, "vm.mounts", vm.Mounts, func(s ccloudvm.Spec) []ccloudvm.Mount { return s.VM.Mounts })
 	origins(w, e, "vm.drives", vm.Drives, func(s ccloudvm.Spec) []ccloudvm.Drive { return s.VM.Drives })

@@ -25,6 +25,7 @@ func inherit(parent, child ccloudvm.Spec) ccloudvm.Spec {
 		Programs:        union(parent.Programs, child.Programs),
 		PerInstance:     slices.Concat(parent.PerInstance, child.PerInstance),
 		PerBoot:         slices.Concat(parent.PerBoot, child.PerBoot),
+		PerFork:         slices.Concat(parent.PerFork, child.PerFork),
 		CacheIgnore:     union(parent.CacheIgnore, child.CacheIgnore),
 		VM:              inheritVM(parent.VM, child.VM),
 	}

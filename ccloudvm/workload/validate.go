@@ -86,6 +86,7 @@ func checkLists(spec ccloudvm.Spec, origins map[string]Position) Problems {
 	}
 	hasRun("per_instance", spec.PerInstance)
 	hasRun("per_boot", spec.PerBoot)
+	hasRun("per_fork", spec.PerFork)
 	c.ports(spec.VM.Ports)
 	c.mounts(spec.VM.Mounts)
 	c.drives(spec.VM.Drives)

@@ -54,11 +54,28 @@ staged() (
   git write-tree
 )
 
+make_top() {
+  [ -d "$top" ] || mkdir -p "$top" 2> /dev/null || sudo -n install -d -o "$(id -u)" -g "$(id -g)" "$top"
+  [ -O "$top" ] || sudo -n chown "$(id -u):$(id -g)" "$top"
+}
+
+# Keeps the guest from deleting a copy in a temporary directory, at a boot or after some days.
+make_lasting() {
+  make_top
+  case $top in /tmp/* | /var/tmp/*)
+    printf 'd %s 1777 root root -\n' /tmp /var/tmp | sudo -n tee /etc/tmpfiles.d/tmp.conf > /dev/null ;;
+  esac
+  [ "$(stat -fc %T "$top")" = tmpfs ] || return 0
+  sudo -n install -d -o "$(id -u)" -g "$(id -g)" "/var/lib/ccloudvm-copies$top"
+  sudo -n mount --bind "/var/lib/ccloudvm-copies$top" "$top"
+  place=$(printf %s "$top" | sed -z 's/\\/\\134/g; s/ /\\040/g; s/\t/\\011/g; s/\n/\\012/g')
+  printf '%s\n' "/var/lib/ccloudvm-copies$place $place none bind 0 0" | sudo -n tee -a /etc/fstab > /dev/null
+}
+
 # The input is a tar archive with files for .git, and any others that are in no tree. $1 is the hash
 # function.
 files() {
-  [ -d "$top" ] || mkdir -p "$top" 2> /dev/null || sudo -n install -d -o "$(id -u)" -g "$(id -g)" "$top"
-  [ -O "$top" ] || sudo -n chown "$(id -u):$(id -g)" "$top"
+  make_top
   cd "$top"
   rm -rf .git # of an interrupted attempt
   git init --quiet --template= --object-format="$1"

@@ -13,7 +13,8 @@ set_aside() {
   for name; do
     ! plain "$dir/$name" || { mkdir -p "$(dirname "$aside/$name")"; mv -T "$dir/$name" "$aside/$name"; }
   done
-  rm -rf --one-file-system -- "$argument"
+  find "$argument" -xdev -mindepth 1 -delete
+  mountpoint -q "$argument" || rmdir "$argument"
 }
 
 # Moves the dependencies into the new copy, unless that has files of its own there. The argument is

@@ -54,6 +54,12 @@ per_instance:
 # A project's Compose files then mount its folders. The singlevm of an older checkout lacks the command.
 - task: Sharing the project with the cluster, if there is one
   run: '[ -z "$CCLOUDVM_PROJECT" ] || [ ! -e /var/lib/ciao/singlevm/programs/ciao ] || /var/lib/ciao/singlevm/programs/singlevm share "$CCLOUDVM_PROJECT" || echo "Compose projects get copies of their folders."'
+# A fork keeps the cluster and its certificate authority, but has another address and other ports.
+per_fork:
+- task: Adding this machine's address to the API's certificate, if there is a cluster
+  run: 'programs=/var/lib/ciao/singlevm/programs; [ ! -e $programs/ciao ] || { $programs/singlevm setup --api-name "$CCLOUDVM_ADDRESS" >&2 && echo "The cluster has the certificate authority and the users of its original."; }'
+- task: Forwarding *.localhost from the host
+  run: /usr/local/lib/ciao/forward-sites
 per_boot:
 - task: Forwarding *.localhost from the host
   run: /usr/local/lib/ciao/forward-sites

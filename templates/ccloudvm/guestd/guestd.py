@@ -29,7 +29,7 @@ OPERATIONS: Dict[str, Callable[..., object]] = {
     "job": login.execute,
     "settle": wake.settle,
     "wake": wake.wake,
-    "clock": wake.set_clock,
+    "clock": wake.resume,
     "sync": os.sync,
     "settings": settings.apply,
     "mount": mounts.mount,

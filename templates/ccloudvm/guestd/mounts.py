@@ -194,12 +194,16 @@ def bound(binds: List[Dict[str, Any]]) -> bool:
 
 
 def busy(paths: List[str]) -> List[str]:
-    """Names the processes whose working directory is in one of the paths."""
+    """Names the processes whose working directory, program or open files are in the paths."""
+    def inside(link: str) -> bool:
+        with suppress(OSError):
+            return (os.readlink(link) + "/").startswith(tuple(path + "/" for path in paths))
+        return False
+
     found = []
     for process in glob.glob("/proc/[0-9]*"):
-        with suppress(OSError):
-            directory = os.readlink(process + "/cwd") + "/"
-            if any(directory.startswith(path + "/") for path in paths):
-                name = files.read(process + "/comm").strip()
-                found.append("%s (pid %s)" % (name, os.path.basename(process)))
+        name = files.read(process + "/comm").strip()
+        links = [process + "/cwd", process + "/exe"] + glob.glob(process + "/fd/*")
+        if name != files.read("/proc/self/comm").strip() and any(map(inside, links)):
+            found.append("%s (pid %s)" % (name, os.path.basename(process)))
     return found

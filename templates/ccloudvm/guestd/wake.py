@@ -49,6 +49,12 @@ def reseed(entropy: str) -> None:
         fcntl.ioctl(pool, RNDRESEEDCRNG)
 
 
+def resume(now: float, entropy: str) -> None:
+    """A guest may resume from one snapshot many times."""
+    set_clock(now)
+    reseed(entropy)
+
+
 def replace_host_key(public: str, private: str) -> None:
     for name in os.listdir("/etc/ssh"):
         if name.startswith("ssh_host_"):
@@ -81,9 +87,10 @@ def rename_instance(name: str, instance: str) -> None:
 
 def hide_boot_ids(instance: str) -> None:
     """Hides the original's boot id and DMI UUID until the next boot."""
+    hidden = os.path.exists("/run/instance-id")
     files.overwrite("/run/instance-id", instance + "\n")
     for path in "/proc/sys/kernel/random/boot_id", "/sys/class/dmi/id/product_uuid":
-        if os.path.exists(path):
+        if not hidden and os.path.exists(path):
             mounts.system_mount("/run/instance-id", path, "", mounts.MS_BIND)
 
 
