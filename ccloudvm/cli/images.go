@@ -20,7 +20,7 @@ import (
 )
 
 // keeping is the category of the commands about images and disk space.
-const keeping = "Manage images and disk space"
+const keeping = "Manage images, caches and disk space"
 
 func (c *command) image() *cli.Command {
 	return &cli.Command{

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/dustin/go-humanize"
 	"go.yaml.in/yaml/v4"
@@ -105,13 +104,12 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 		if err := c.giveUpLayer(ctx, from, way.origin, err); err != nil {
 			return anew, err
 		}
-		if from.Install != nil { // booted, its disk would be cached as a set-up
-			c.request.Install = nil
-			r.Layer, r.MachineID = "", ""
-			return c.fromLayer(ctx, key)
-		}
 	}
 	r.Layer, r.MachineID = "", ""
+	if from.Install != nil { // the set-up below it may still work
+		c.request.Install = nil
+		return c.fromLayer(ctx, key)
+	}
 	return anew, c.draft.Save()
 }
 
@@ -142,7 +140,8 @@ func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Laye
 	if err != nil {
 		return nil, false, ccloudvm.HostError("cannot choose an accelerator", err)
 	}
-	shape, err := c.draft.Shape(supervisor.LimitNesting(accelerator, r.Spec))
+	accelerator = supervisor.LimitNesting(accelerator, r.Spec)
+	shape, err := c.draft.Shape(accelerator)
 	if err != nil {
 		return nil, false, err
 	}
@@ -158,7 +157,10 @@ func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Laye
 			from = cmp.Or(install.Choose(usable, from, shape, r.Spec.VM.DiskGiB), from)
 		}
 		r.Layer, fits = from.Name, wakes && from.Fits(shape, r.Spec.VM.DiskGiB)
-		from.Used = time.Now()
+		if fits { // the shape covers all that matters of it
+			from.Memory.Accelerator = accelerator
+		}
+		from.Serve(c.consumer())
 		return errors.Join(store.Save(from), c.draft.Save())
 	})
 	return from, fits, err
@@ -221,7 +223,7 @@ func (c *creation) giveUpLayer(ctx context.Context, from *layer.Layer, how origi
 	}
 	switch {
 	case how == woken:
-		from.Memory, from.Ready = nil, from.Install == nil
+		from.Memory = nil
 	case errors.Is(cause, ccloudvm.ErrHost): // not the layer's fault
 		return nil
 	default:

@@ -1,9 +1,11 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +20,7 @@ import (
 // means that the guest cannot continue.
 func (c *creation) keepLayer(ctx context.Context, key string) error {
 	r := c.record
-	if !c.draft.Sealable() || key == "" || copied(r.Shares) {
+	if !c.draft.Sealable() || key == "" || copied(r.Shares) || c.parent != nil && c.parent.Install != nil {
 		return nil
 	}
 	inputs, setUp, err := c.provenance(ctx)
@@ -53,7 +55,8 @@ func (c *creation) keepLayer(ctx context.Context, key string) error {
 		}
 		return c.withoutLayer(ctx, err)
 	}
-	l.Ready, l.Used = true, time.Now()
+	l.Ready = true
+	l.Serve(c.consumer())
 	return c.withoutLayer(ctx, errors.Join(
 		os.Chmod(c.Layout.Layers().Path(l.Name, layer.DiskFile), 0o400), c.Layout.Layers().Save(l), c.Disks().SweepLayers(ctx)))
 }
@@ -65,6 +68,26 @@ func (c *creation) provenance(ctx context.Context) ([]layer.Input, time.Time, er
 	}
 	inputs, err := inputsOf(ctx, c.accessed, c.guest.began)
 	return inputs, time.Now(), err
+}
+
+// private returns the value of [layer.Layer.Private] for the set-up.
+func (c *creation) private() string {
+	if strings.Contains(c.workspace.HTTPProxy+c.workspace.HTTPSProxy, "@") {
+		return "the password of your proxy"
+	}
+	return ""
+}
+
+func (c *creation) consumer() string {
+	return cmp.Or(c.request.Consumer, Consumer(c.Manager, c.request.Workload))
+}
+
+// Consumer returns the name of a workload in [layer.Layer.Served].
+func Consumer(m *instance.Manager, workload string) string {
+	if path := filepath.Join(m.Caller.WorkDir, workload); !filepath.IsAbs(workload) && regular(path) {
+		return path
+	}
+	return workload
 }
 
 // withoutLayer logs why no layer was kept. It returns an error only if the creation is cancelled.
@@ -99,11 +122,15 @@ func (c *creation) beginLayer(ctx context.Context, key string, inputs []layer.In
 		Image:    r.Image,
 		DiskGiB:  r.Spec.VM.DiskGiB,
 		Inputs:   inputs,
+		User:     c.Caller.GuestUser(),
+		Private:  c.private(),
 		SetUp:    setUp,
 		Created:  time.Now(),
 	}
-	if l.ImageFile, err = layer.StateOf(r.Image.Disk); err != nil {
-		return nil, err
+	for _, name := range r.Spec.Images {
+		if mount, found := r.ImageMount(name); found {
+			l.Images = append(l.Images, mount.GuestPath)
+		}
 	}
 	if c.draft.RoomForMemory() && shape != "" {
 		l.Memory = &layer.Memory{Shape: shape, Accelerator: run.Accelerator, Lease: instance.Lease(r)}

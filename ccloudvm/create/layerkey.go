@@ -1,7 +1,10 @@
 package create
 
 import (
+	"crypto/sha256"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,7 +19,8 @@ import (
 )
 
 // layerKey returns a digest of everything that decides the result of the set-up, except the
-// contents of mounts (inputs.go). It is empty if the result must not be cached.
+// contents of mounts (inputs.go). It is empty if the result must not be cached. It depends on no
+// path or time of the host, so that layers can move.
 func (c *creation) layerKey() (string, error) {
 	r := c.record
 	if len(r.Spec.VM.Drives) > 0 { // the set-up may have changed them
@@ -42,7 +46,7 @@ func (c *creation) layerKey() (string, error) {
 			mentioned = append(mentioned, ccloudvm.Mount{GuestPath: m.InGuest()})
 		}
 	}
-	every := []string{c.workspace.User, c.workspace.PublicKey, c.workspace.HTTPProxy, c.workspace.HTTPSProxy, c.workspace.NoProxy}
+	every := []string{c.workspace.User, c.workspace.HTTPProxy, c.workspace.HTTPSProxy, c.workspace.NoProxy}
 	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml", "step.sh", "hosts.sh", "proxy.yaml", "proxy.py", "shell.sh"} {
 		text, err := templates.Read("ccloudvm/" + name)
 		if err != nil {
@@ -62,16 +66,25 @@ func (c *creation) layerKey() (string, error) {
 		}
 		every = append(every, script, fmt.Sprint(r.Spec.Tools, c.Caller.Mirrors(r.Spec)))
 	}
-	files := map[string]layer.FileState{r.Image.Disk: {}}
 	for _, name := range r.Spec.Programs {
-		files[c.program(name)] = layer.FileState{}
-	}
-	for path := range files {
-		if files[path], err = layer.StateOf(path); err != nil {
+		sum, err := contentDigest(c.program(name))
+		if err != nil {
 			return "", err
 		}
+		every = append(every, sum)
 	}
-	return layer.Digest(layer.Version, config, mentioned, r.Spec.CacheIgnore, every, c.workspace.UID, r.Image.Digest, r.Base, files, r.Spec.Packages, r.Spec.BIOS)
+	return layer.Digest(layer.Version, config, mentioned, r.Spec.CacheIgnore, every, c.workspace.UID, r.Image.Digest, r.Base, r.Spec.Packages, r.Spec.BIOS)
+}
+
+func contentDigest(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, file)
+	return fmt.Sprintf("%x", hash.Sum(nil)), err
 }
 
 // configFor is the workload's cloud-config for an instance with that UUID, with or without the

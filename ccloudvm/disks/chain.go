@@ -130,3 +130,8 @@ func (s Store) CopyToLayer(ctx context.Context, r *state.Record, snapshot string
 	}
 	return os.Chmod(to, 0o400)
 }
+
+// SetBacking rewrites the backing file's name and format in a layer's disk that is not in use.
+func SetBacking(ctx context.Context, path, backing, format string) error {
+	return setBacking(ctx, chainLink{path: path, backing: backing, format: format}, true)
+}

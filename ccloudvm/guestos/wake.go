@@ -12,7 +12,8 @@ import (
 type Identity struct {
 	Name, MachineID, Instance string
 	HostKey                   guest.Key
-	RenewLease                bool // the options of its DHCP lease have changed
+	User, UserKey             string // the login and its line of authorized_keys
+	RenewLease                bool   // the options of its DHCP lease have changed
 }
 
 // Wake gives a guest that has resumed from another's RAM snapshot its own identity, the time, and
@@ -24,15 +25,15 @@ func (g *Guest) Wake(ctx context.Context, id Identity) error {
 	return g.call(ctx, "wake", object{
 		"name": id.Name, "machine_id": id.MachineID, "instance": id.Instance, "renew": id.RenewLease,
 		"public_key": id.HostKey.PublicLine, "private_key": id.HostKey.PrivatePEM,
-		"entropy": entropy(), "now": now(),
+		"user": id.User, "user_key": id.UserKey, "entropy": entropy(), "now": now(),
 	}, nil)
 }
 
 // IdentityScript returns the shell script that does the same in a copy of a disk that boots. Its
-// argument is the machine-id.
+// arguments are the machine-id, the user and the user's key.
 func IdentityScript() (string, error) {
 	text, err := templates.Read("ccloudvm/identity.py")
-	return findPython + `exec "$python" -IS -c ` + guest.Quote(text) + ` "$1"`, err
+	return findPython + `exec "$python" -IS -c ` + guest.Quote(text) + ` "$@"`, err
 }
 
 // Settle writes the guest's page cache to its disk, and waits up to limit for the guest to be idle.

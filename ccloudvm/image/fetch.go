@@ -223,11 +223,15 @@ type indexEntry struct {
 }
 
 func (s *Store) remember(src Source, digest string) error {
-	b, err := json.Marshal(indexEntry{src.URL, digest, src.SumsURL, time.Now()})
+	return s.index(indexEntry{src.URL, digest, src.SumsURL, time.Now()})
+}
+
+func (s *Store) index(e indexEntry) error {
+	b, err := json.Marshal(e)
 	if err != nil {
 		return err
 	}
-	return renameio.WriteFile(s.path("index", key(src.URL)+".json"), b, 0o644, renameio.WithTempDir(s.path("index")))
+	return renameio.WriteFile(s.path("index", key(e.URL)+".json"), b, 0o644, renameio.WithTempDir(s.path("index")))
 }
 
 // indexed returns the entry of a URL, which is empty if it has not been fetched.

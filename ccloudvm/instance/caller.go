@@ -3,6 +3,7 @@ package instance
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -163,4 +164,10 @@ func release() string {
 		return info.Main.Version
 	}
 	return ""
+}
+
+// GuestUser describes the caller's user in guests.
+func (c Caller) GuestUser() string {
+	name, uid, _ := c.login()
+	return fmt.Sprintf("%s (ID %d)", name, uid)
 }

@@ -294,7 +294,8 @@ func (c *cloning) equip(ctx context.Context, one *clone, snapshot string) error 
 	if one.host, err = one.Identify(one.m.Caller.Workspace(ctx), hostnameIn(original, r.Name)); err != nil || c.memory == nil {
 		return err
 	}
-	// If the guest has another version of guestd, the supervisor logs in before the key is replaced.
+	// If the guest has another version of guestd, the supervisor logs in before the key is
+	// replaced.
 	r.HostKey = from.Record.HostKey
 	memory := *c.memory
 	memory.Woken, memory.Mapped = true, c.shared()

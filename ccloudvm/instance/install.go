@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ const worthCaching = 500 * time.Millisecond
 // KeepInstall makes a layer of a new instance in which only the project's install commands have
 // run, for as long as took. If that fails there is simply no layer, and the report says why. An
 // error means that the guest cannot continue.
-func (m *Manager) KeepInstall(ctx context.Context, name string, install layer.Install, took time.Duration, report Report) error {
+func (m *Manager) KeepInstall(ctx context.Context, name, consumer string, install layer.Install, took time.Duration, report Report) error {
 	held, r, err := m.Layout.Take(ctx, name, "up")
 	if err != nil {
 		return err
@@ -32,27 +33,25 @@ func (m *Manager) KeepInstall(ctx context.Context, name string, install layer.In
 		}
 		return nil
 	}
-	setUp := find(r.Layer)
-	if setUp != nil && setUp.Install != nil {
-		if setUp.Install.Locks == install.Locks {
-			return nil
-		}
-		setUp = find(setUp.Below)
-	}
 	run, _ := d.Run()
 	shape, err := d.Shape(run.Accelerator)
-	if _, absent := os.Stat(d.file(state.VisitedFile)); absent == nil {
-		return nil
+	setUp := find(r.Layer)
+	worth := took >= run.Stretch(worthCaching)
+	if had := setUp; had != nil && had.Install != nil {
+		worth = worth && had.Install.Locks != install.Locks || !had.Fits(shape, r.Spec.VM.DiskGiB)
+		setUp = find(had.Below)
 	}
-	if err != nil || shape == "" || setUp == nil || took < run.Stretch(worthCaching) {
+	if err != nil || shape == "" || setUp == nil || !worth || exists(d.file(state.VisitedFile)) {
 		return nil
 	}
 	report.say(Message, "%s: caching the installed dependencies", name)
-	err = d.checkpointLayer(ctx, &layer.Layer{
+	l := &layer.Layer{
 		Key: install.Key(setUp.Key), Workload: r.Workload + " with dependencies", Install: &install,
-		ImageFile: setUp.ImageFile, Inputs: setUp.Inputs, SetUp: setUp.SetUp,
+		Inputs: setUp.Inputs, SetUp: setUp.SetUp, User: setUp.User, Private: cmp.Or(setUp.Private, install.Private),
 		Memory: &layer.Memory{Shape: shape, Accelerator: run.Accelerator, Lease: Lease(r)},
-	})
+	}
+	l.Serve(consumer)
+	err = d.checkpointLayer(ctx, l)
 	switch {
 	case errors.Is(err, errCannotProceed):
 		return ccloudvm.HostError("cannot cache the dependencies in "+name, err)

@@ -107,7 +107,11 @@ func (d *Draft) Wake(ctx context.Context, host guest.Key, renewLease bool, repor
 	report.say(PhaseNote, "%s", run.Accelerator.Reason)
 	r, g := d.Record, d.Guest(run.Stretch(wakeLimit))
 	defer g.Close()
-	if err := g.Wake(limited, guestos.Identity{Name: r.Name, MachineID: r.MachineID, Instance: r.UUID, HostKey: host, RenewLease: renewLease}); err != nil {
+	id := guestos.Identity{Name: r.Name, MachineID: r.MachineID, Instance: r.UUID, HostKey: host, User: r.User, RenewLease: renewLease}
+	if id.UserKey, err = d.m.PublicKey(); err != nil {
+		return err
+	}
+	if err := g.Wake(limited, id); err != nil {
 		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v", err)
 	}
 	if r.HostKey != host.PublicLine { // a fork has its original's until now

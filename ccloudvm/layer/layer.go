@@ -8,8 +8,10 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,16 +39,23 @@ type Layer struct {
 	Workload string `json:"workload"` // the display name
 	Ready    bool   `json:"ready"`
 	// Below is the backing layer, or empty if the image is the backing file.
-	Below     string      `json:"below,omitempty"`
-	Image     image.Image `json:"image"`
-	ImageFile FileState   `json:"image_file"`
-	DiskGiB   int         `json:"disk_gib"`
-	Memory    *Memory     `json:"memory,omitempty"`
-	Inputs    []Input     `json:"inputs,omitempty"`
+	Below   string      `json:"below,omitempty"`
+	Image   image.Image `json:"image"`
+	DiskGiB int         `json:"disk_gib"`
+	Memory  *Memory     `json:"memory,omitempty"`
+	Inputs  []Input     `json:"inputs,omitempty"`
 	// Install is set if the layer adds a project's dependencies to the set-up below it.
 	Install *Install `json:"install,omitempty"`
 	// Fork marks a copy of a user's disk. Only its forks use it, and it is deleted with them.
 	Fork bool `json:"fork,omitempty"`
+	// Images are the cache's directories of the images for VMs inside the guest.
+	Images []string `json:"images,omitempty"`
+	// User is the guest's user and its ID. They are part of the key.
+	User string `json:"user,omitempty"`
+	// Private says which secret may be in the layer, which is then never exported.
+	Private string `json:"private,omitempty"`
+	// Served has the time when each workload or project last got this layer.
+	Served map[string]time.Time `json:"served,omitempty"`
 	// SetUp is when the set-up ran. A layer on top of another one inherits it.
 	SetUp   time.Time `json:"set_up,omitzero"`
 	Created time.Time `json:"created"`
@@ -188,16 +197,28 @@ func (s Store) withoutDamage(one Layer) Layer {
 	return one
 }
 
-// whole reports whether a layer and its backing files exist unchanged. A rebuilt image is a
-// different one, even under the same name.
+// whole reports whether a layer's disk and the one below it exist.
 func (s Store) whole(one Layer) bool {
 	for _, name := range []string{one.Name, one.Below} {
 		if _, err := os.Stat(s.Path(name, DiskFile)); name != "" && err != nil {
 			return false
 		}
 	}
-	now, err := StateOf(one.Image.Disk)
-	return err == nil && now == one.ImageFile
+	return true
+}
+
+// maxServed bounds [Layer.Served].
+const maxServed = 64
+
+// Serve notes that a workload or a project uses the layer now.
+func (l *Layer) Serve(consumer string) {
+	if l.Served == nil {
+		l.Served = map[string]time.Time{}
+	}
+	l.Used = time.Now()
+	if l.Served[consumer] = l.Used; len(l.Served) > maxServed {
+		delete(l.Served, slices.MinFunc(slices.Collect(maps.Keys(l.Served)), func(a, b string) int { return l.Served[a].Compare(l.Served[b]) }))
+	}
 }
 
 // Choose returns the best layer for an instance, or nil. The latest set-up wins, so that --fresh

@@ -81,3 +81,38 @@ func TestSuperfluous(t *testing.T) {
 		t.Errorf("to remove (-want +got):\n%s", diff)
 	}
 }
+
+func TestInstallsServeTheirBranch(t *testing.T) {
+	setUp := &Layer{Key: "set-up"}
+	of := func(repository, branch, locks string) Install {
+		return Install{Repository: Repository{ID: repository}, Branch: branch, DefaultBranch: "main", Locks: locks}
+	}
+	var layers []Layer
+	for n, i := range []Install{of("r", "main", "1"), of("r", "main", "2"), of("r", "topic", "3"), of("other", "main", "4")} {
+		layers = append(layers, Layer{Name: i.Branch + i.Locks, Key: i.Key(setUp.Key), Ready: true, Install: &i, Created: time.Unix(int64(n), 0)})
+	}
+	for wanted, install := range map[string][]Install{
+		"main1":  {of("r", "main", "1"), of("r", "topic", "1")},
+		"main2":  {of("r", "main", "3"), of("r", "main", "4"), of("r", "fix", "3")},
+		"topic3": {of("r", "topic", "3"), of("r", "topic", "5")},
+	} {
+		for _, i := range install {
+			if got := i.Choose(layers, setUp, "", 0); got == nil || got.Name != wanted {
+				t.Errorf("%+v gets %+v, want %s", i, got, wanted)
+			}
+		}
+	}
+}
+
+func TestIdleLayersHaveABoundInBytes(t *testing.T) {
+	layers := []Layer{aLayer("old", "a", 1, ""), aLayer("below", "b", 2, ""), aLayer("above", "c", 3, ""), aLayer("used", "d", 0, "")}
+	layers[2].Below = "below"
+	for i := range layers {
+		layers[i].bytes = 10
+	}
+	for bytes, want := range map[int64][]string{30: nil, 29: {"old"}, 1: {"old"}} {
+		if got := superfluous(layers, map[string][]string{"used": {"vm"}}, limits{setUps: 5, bytes: bytes}); !slices.Equal(got, want) {
+			t.Errorf("with %d bytes, %q are removed, want %q", bytes, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -33,7 +34,7 @@ func (m machine) installCommands() []command {
 // install describes the install commands of a new VM, or returns nil if they are not to be cached.
 func (p *Project) install(m machine, o Options) *layer.Install {
 	commands := m.installCommands()
-	repository, known := findWorkTree(p.Dir).identify()
+	checkout, known := findWorkTree(p.Dir).identify()
 	if len(commands) == 0 || !known {
 		return nil
 	}
@@ -43,19 +44,31 @@ func (p *Project) install(m machine, o Options) *layer.Install {
 		variables = append(variables, secret.Name)
 	}
 	slices.Sort(variables)
-	place := p.id
-	if repository.top != "" {
-		place = strings.TrimPrefix(p.Dir, repository.top)
-	}
-	scope, err := layer.Digest(repository.id, place, m.Name, m.Up[:len(commands)], m.GuestOnly, p.copied != "", variables)
+	place := strings.TrimPrefix(p.Dir, cmp.Or(checkout.top, p.Dir))
+	scope, err := layer.Digest(place, m.Name, m.Up[:len(commands)], m.GuestOnly, p.copied != "", variables)
 	if err != nil {
 		return nil
 	}
-	return &layer.Install{
-		Scope: scope, Branch: repository.branch, DefaultBranch: repository.defaultBranch, Locks: lockDigest(p.Dir, m.GuestOnly),
-		Dir: m.workDir, Top: p.copied, GuestOnly: distinct(m.GuestOnly),
+	install := &layer.Install{
+		Repository: p.Repository(), Scope: scope, Branch: checkout.branch, DefaultBranch: checkout.defaultBranch,
+		Locks: lockDigest(p.Dir, m.GuestOnly), Dir: m.workDir, Top: p.copied, GuestOnly: distinct(m.GuestOnly),
 	}
+	if len(variables) > 0 {
+		install.Private = "the value of " + strings.Join(variables, ", ")
+	}
+	return install
 }
+
+// Repository identifies the project's repository, or its directory if it has none.
+func (p *Project) Repository() (r layer.Repository) {
+	c, _ := findWorkTree(p.Dir).identify()
+	r.ID, _ = layer.Digest(cmp.Or(c.id, p.id)) // strings can always be encoded
+	r.Origin, _ = layer.Digest(c.origin)
+	return r
+}
+
+// Consumer returns how the names of the project's machines begin in [layer.Layer.Served].
+func (p *Project) Consumer() string { return p.Dir + "\n" }
 
 // lockFiles decide what an install fetches. Missing one only makes a later install slower.
 var lockFiles = strings.Fields(`package.json package-lock.json npm-shrinkwrap.json pnpm-lock.yaml yarn.lock bun.lock bun.lockb
@@ -96,8 +109,8 @@ func (p *Project) runInstall(ctx context.Context, vm *VM, m machine, o Options, 
 	}
 	vm.commands = all[count:]
 	// With a mount, the commands have seen any branch that was checked out meanwhile.
-	if now := p.install(m, o); now == nil || now.Scope != vm.install.Scope || now.Branch != vm.install.Branch {
+	if now := p.install(m, o); now == nil || now.Key("") != vm.install.Key("") {
 		return nil
 	}
-	return p.m.KeepInstall(ctx, vm.Name, *vm.install, time.Since(began), func(e instance.Event) { o.Say("%s", e.Text) })
+	return p.m.KeepInstall(ctx, vm.Name, p.Consumer()+m.Name, *vm.install, time.Since(began), func(e instance.Event) { o.Say("%s", e.Text) })
 }

@@ -68,6 +68,7 @@ func (p *Project) bringUp(ctx context.Context, m machine, o Options) (r *state.R
 func (p *Project) create(ctx context.Context, begun *state.Record, m machine, o Options) (*state.Record, error) {
 	req := o.Request
 	req.Workload, req.Loaded, req.Project, req.Copy = m.Workload.Spec.Inherits, m.Workload, &m.link, p.copied
+	req.Consumer = p.Consumer() + m.Name
 	req.Keep = req.Keep || req.Throwaway == nil
 	var made ccloudvm.Instance
 	err := o.Show(func(report instance.Report) (_ ccloudvm.Instance, err error) {

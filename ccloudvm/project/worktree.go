@@ -42,12 +42,17 @@ type checkout struct {
 	// id is the repository's path and origin. A later clone of the same origin at that path has the
 	// same id, and a repository elsewhere cannot claim it.
 	id string
+	// origin is the host and path of the remote origin, or "".
+	origin string
 	// branch is a ref, or a commit if HEAD is detached. defaultBranch is a ref, or "" if it is
 	// unclear.
 	branch, defaultBranch string
 }
 
 var originURL = lazyregexp.New(`(?m)^\[remote "origin"\]\n(?:[^\[].*\n)*?\s*url = (.*)`)
+
+// notOfOrigin matches what differs between the URLs of a repository, such as a CI job's token.
+var notOfOrigin = lazyregexp.New(`^(\w+://)?([^/]*@)?|(\.git)?/?$`)
 
 // identify reads the work tree's checkout, which is zero outside a repository. known is false if
 // the branch cannot be read, as in a submodule or with reftable.
@@ -61,14 +66,21 @@ func (w workTree) identify() (_ checkout, known bool) {
 	}
 	c := checkout{top: w.top, id: w.common}
 	if found := originURL.FindStringSubmatch(readIn(w.common, "config")); found != nil {
-		c.id += " " + found[1]
+		c.origin = strings.Replace(notOfOrigin.ReplaceAllString(strings.TrimSpace(found[1]), ""), ":", "/", 1)
+		c.id += " " + c.origin
 	} else {
 		c.id += " " + identify(w.common)
 	}
 	c.branch = strings.TrimPrefix(strings.TrimSpace(readIn(cmp.Or(w.own, w.common), "HEAD")), "ref: ")
-	exists := func(ref string) bool {
-		return readIn(w.common, ref) != "" || strings.Contains(readIn(w.common, "packed-refs"), " "+ref+"\n")
+	packed := readIn(w.common, "packed-refs")
+	commit := func(ref string) string {
+		if before, _, found := strings.Cut(packed, " "+ref+"\n"); found {
+			return cmp.Or(strings.TrimSpace(readIn(w.common, ref)), before[strings.LastIndexByte(before, '\n')+1:])
+		}
+		return strings.TrimSpace(readIn(w.common, ref))
 	}
+	fetched := func(ref string) string { return commit(strings.Replace(ref, "refs/heads/", "refs/remotes/origin/", 1)) }
+	exists := func(ref string) bool { return commit(ref) != "" || fetched(ref) != "" }
 	const main, master = "refs/heads/main", "refs/heads/master"
 	switch name, found := strings.CutPrefix(readIn(w.common, "refs/remotes/origin/HEAD"), "ref: refs/remotes/origin/"); {
 	case found:
@@ -77,6 +89,9 @@ func (w workTree) identify() (_ checkout, known bool) {
 		c.defaultBranch = main
 	case !exists(main):
 		c.defaultBranch = master
+	}
+	if c.branch != "" && c.defaultBranch != "" && c.branch == fetched(c.defaultBranch) { // as CI jobs check it out
+		c.branch = c.defaultBranch
 	}
 	return c, c.branch != "" && c.branch != "refs/heads/.invalid"
 }

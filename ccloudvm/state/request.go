@@ -35,6 +35,8 @@ type CreateRequest struct {
 	Project *Project           `json:"-"`
 	// Install, if set, lets the instance start from a layer with the project's dependencies.
 	Install *layer.Install `json:"-"`
+	// Consumer names the project's machine in [layer.Layer.Served].
+	Consumer string `json:"-"`
 	// Copy is the top of a git checkout. The guest gets a clone of it, and no writable mount.
 	Copy      string     `json:",omitempty"`
 	Throwaway *Throwaway `json:"-"`

@@ -34,8 +34,8 @@ type Suspension struct {
 // A Checkpoint describes the memory that was saved with a snapshot. Its file is written last.
 type Checkpoint struct {
 	Suspension
-	// Disk is when the disk's snapshot was created. Earlier releases know nothing of the memory, and
-	// may have replaced that snapshot by another of the same name.
+	// Disk is when the disk's snapshot was created. Earlier releases know nothing of the memory,
+	// and may have replaced that snapshot by another of the same name.
 	Disk       time.Time `json:"disk"`
 	SharePorts int       `json:"share_ports"`
 }

@@ -13,4 +13,4 @@ users:
   ssh_authorized_keys: [{{yaml .PublicKey}}]
 apt: {preserve_sources_list: true}
 bootcmd:
-- [cloud-init-per, instance, identity, sh, -c, {{yaml .Identity}}, identity, {{yaml .MachineID}}]
+- [cloud-init-per, instance, identity, sh, -c, {{yaml .Identity}}, identity, {{yaml .MachineID}}, {{yaml .User}}, {{yaml .PublicKey}}]

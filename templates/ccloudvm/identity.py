@@ -23,6 +23,20 @@ def replace_ids(machine_id: str) -> None:
         file.write(os.urandom(512))
 
 
+def admit(user: str, key: str) -> None:
+    """Replaces the SSH key of the host on which a cached set-up was made."""
+    with open("/etc/passwd", errors="replace") as file:
+        homes = [line.split(":")[5] for line in file if line.startswith(user + ":")]
+    for home in homes:
+        with suppress(FileNotFoundError), open(home + "/.ssh/authorized_keys", "r+b") as keys:
+            lines = keys.read().splitlines()
+            if key.encode() not in lines:
+                kept = [line for line in lines if not line.endswith(b" ccloudvm")]
+                keys.seek(0)
+                keys.write(b"\n".join(kept + [key.encode(), b""]))
+                keys.truncate()
+
+
 def forget_shares() -> None:
     """Drops the original's shares. ccloudvm mounts the copy's."""
     def others(path: str) -> "tuple[list[bytes], bool]":
@@ -58,7 +72,8 @@ def restart_journal(machine_id: str) -> None:
 
 
 if __name__ == "__main__":
-    for step in skip_modules, forget_shares, lambda: replace_ids(sys.argv[1]), lambda: restart_journal(sys.argv[1]):
+    for step in (skip_modules, forget_shares, lambda: replace_ids(sys.argv[1]), lambda: admit(*sys.argv[2:4]),
+                 lambda: restart_journal(sys.argv[1])):
         try:
             step()
         except OSError as error:  # a full disk must not prevent the other steps

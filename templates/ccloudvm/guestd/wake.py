@@ -154,12 +154,13 @@ def yield_to_user() -> None:
 
 
 def wake(name: str, machine_id: str, instance: str, public_key: str, private_key: str,
-         entropy: str, now: float, renew: bool) -> None:
+         user: str, user_key: str, entropy: str, now: float, renew: bool) -> None:
     yield_to_user()
     set_clock(now, 0)
     reseed(entropy)
     rename_host(name)
     identity.replace_ids(machine_id)
+    identity.admit(user, user_key)
     identity.forget_shares()
     rename_instance(name, instance)
     hide_boot_ids(instance)
