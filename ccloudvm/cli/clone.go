@@ -83,7 +83,10 @@ func resolveState(m *instance.Manager, word string) (name, snapshot string, err 
 // cloned boots a new clone if that is wanted, and says how to reach it.
 func (c *command) cloned(ctx context.Context, m *instance.Manager, made ccloudvm.Instance, start, alone bool) (err error) {
 	if made.State == ccloudvm.StateRunning {
-		c.say("%s", strings.TrimSuffix(made.Name+" is running: "+strings.Join(project.URLs(ctx, m, made), " "), ": "))
+		urls, err := project.URLs(ctx, m, made)
+		if c.say("%s", strings.TrimSuffix(made.Name+" is running: "+strings.Join(urls, " "), ": ")); err != nil {
+			c.say("warning: cannot list the ports of %s: %v", made.Name, err)
+		}
 	} else if start {
 		err = c.watch(&several{alone: alone}, made.Name, func(report instance.Report) (ccloudvm.Instance, error) {
 			return m.Start(ctx, made.Name, state.Overrides{}, report)

@@ -52,10 +52,12 @@ printf 'deps\n.venv\n' > .gitignore; touch removed`+commit, installing)
 
 			p.onHost(`git worktree add -qb topic ../second; cd ../second; echo topic > branch; rm removed` + commit)
 			p.dir = filepath.Join(main, "../second")
-			sees("main topic / topic", false) // a virtual environment cannot move
+			// A virtual environment cannot move. The mount of the repository makes another machine.
+			sees("main topic / topic", name == "mount")
 			p.onHost("echo 2 > uv.lock")
-			sees("main topic / topic", true)
-			sees("main topic topic / topic topic", false)
+			earlier := map[string]string{"mount": "main topic", "copy": "main"}[name]
+			sees(earlier+" topic / topic", true)
+			sees(earlier+" topic topic / topic topic", false)
 
 			p.dir = main
 			p.onHost("echo 2 > uv.lock")

@@ -67,11 +67,7 @@ func (d *Draft) checkpoint(ctx context.Context, snapshot, dir string) (saved sta
 	if err := d.checkSavable(ctx); err != nil {
 		return saved, err
 	}
-	if err := d.prepareSnapshot(ctx); err != nil { // forks then start guestd themselves
-		if err := d.m.flush(ctx, d.Record); err != nil {
-			return saved, err
-		}
-	}
+	_ = d.prepareSnapshot(ctx)           // otherwise forks start guestd themselves
 	_ = syncFile(d.file(state.DiskFile)) // QEMU would, while the guest is paused
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(d.file(state.CheckpointingFile), nil, 0o600)); err != nil {
 		return saved, ccloudvm.HostError("cannot save the memory of "+d.Record.Name, err)
@@ -90,6 +86,9 @@ func (d *Draft) checkpoint(ctx context.Context, snapshot, dir string) (saved sta
 
 func (d *Draft) pauseAndSave(ctx context.Context, snapshot, dir string) (s state.Suspension, err error) {
 	if err := d.m.unshare(ctx, d.Record, withItsMemory); err != nil {
+		return s, err
+	}
+	if err := d.m.flush(ctx, d.Record); err != nil { // the disk may boot without the RAM
 		return s, err
 	}
 	monitor, err := qemu.Dial(ctx, d.m.Layout.Socket(d.Record.Name, state.CommandSocket))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/disks"
+	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
@@ -217,7 +218,10 @@ func (c *cloning) record(name string, fork bool) *state.Record {
 	withoutPrograms(&r)
 	if r.Project != nil {
 		r.Project = new(*r.Project)
-		r.Project.Dir, r.Project.DirID, r.Project.Localhost = "", "", nil
+		local := r.Project.Localhost != nil && fork && c.Throwaway == nil
+		if r.Project.Dir, r.Project.DirID, r.Project.Localhost = "", "", nil; local {
+			r.Project.Localhost = forward.Localhost{} // it gets other ports there
+		}
 	}
 	r.Spec.VM.Ports = slices.DeleteFunc(slices.Clone(r.Spec.VM.Ports), func(p ccloudvm.Port) bool { return p.HostIP != "" && !p.NextFree })
 	if c.Throwaway != nil {

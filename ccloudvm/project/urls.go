@@ -60,24 +60,26 @@ func (p *Project) Endpoints(ctx context.Context, vm VM, skip []int) ([]Endpoint,
 	}
 }
 
-// URLs returns the addresses of the web servers in a fork that has just resumed.
-func URLs(ctx context.Context, m *instance.Manager, i ccloudvm.Instance) (urls []string) {
-	ctx, cancel := context.WithTimeout(ctx, patienceFor(i)/5)
-	defer cancel()
-	report, err := m.Ports(ctx, i.Name)
-	for err == nil && report.Limited != "" && wait.Sleep(ctx, 20*time.Millisecond) == nil {
-		report, err = m.Ports(ctx, i.Name)
+// URLs returns the addresses of the web servers in a fork that has just resumed. If its project has
+// the key localhost, the fork gets its own ports there.
+func URLs(ctx context.Context, m *instance.Manager, i ccloudvm.Instance) (urls []string, err error) {
+	r, err := m.Record(i.Name)
+	if err != nil {
+		return nil, err
 	}
-	list := VM{}.endpoints(slices.DeleteFunc(reportable(report, nil), func(f forward.Status) bool {
-		return f.Guest >= firstEphemeralPort || forward.IsServicePort(f.Guest)
-	}))
-	probe(ctx, list, patienceFor(i)/20)
-	for _, e := range list {
+	vm := VM{Name: i.Name, Localhost: r.Project != nil && r.Project.Localhost != nil, patience: patienceFor(i)}
+	for began := time.Now(); time.Since(began) < vm.patience/2; {
+		if report, err := m.Ports(ctx, i.Name); err != nil || report.Limited == "" || wait.Sleep(ctx, 20*time.Millisecond) != nil {
+			break
+		}
+	}
+	endpoints, err := (&Project{m: m}).Endpoints(ctx, vm, nil)
+	for _, e := range endpoints {
 		if e.URL != "" {
 			urls = append(urls, e.URL)
 		}
 	}
-	return urls
+	return urls, err
 }
 
 // withoutInternal drops the ephemeral ports, unless there are no others.
@@ -111,13 +113,9 @@ func (vm VM) waitFor(list []Endpoint, awaited []int) time.Duration {
 // forwards returns the TCP forwards that up may report.
 func (p *Project) forwards(ctx context.Context, vm VM, skip []int) ([]forward.Status, error) {
 	report, err := p.m.Ports(ctx, vm.Name)
-	return reportable(report, skip), err
-}
-
-func reportable(report forward.Report, skip []int) []forward.Status {
 	return slices.DeleteFunc(report.Forwards, func(f forward.Status) bool {
 		return f.Protocol != ccloudvm.TCP || f.Guest == ccloudvm.SSHPort || f.Address.Is6() || slices.Contains(skip, f.Guest)
-	})
+	}), err
 }
 
 // keepOnLocalhost forwards the guest ports of forwards from localhost, also at later starts.

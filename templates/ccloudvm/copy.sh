@@ -368,7 +368,7 @@ keep() {
   done
 }
 
-if [ "$action" != files ]; then
+if [ "$action" != files ] && [ "$action" != make_lasting ]; then
   cd -P "$top"
   top=$PWD
 fi
