@@ -118,9 +118,10 @@ type member struct {
 
 // repack returns an archive with a valid checksum and changed contents.
 func repack(t *testing.T, archive []byte, change func(*manifest, *[]member)) []byte {
-	decoder, entries, m, err := open(bytes.NewReader(archive))
-	require.NoError(t, err)
+	decoder := decompress(bytes.NewReader(archive))
 	defer decoder.Close()
+	entries, m, err := open(decoder)
+	require.NoError(t, err)
 	var members []member
 	for header, err := entries.Next(); err == nil; header, err = entries.Next() {
 		data, _ := io.ReadAll(entries)

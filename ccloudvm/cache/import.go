@@ -57,10 +57,14 @@ func damaged(cause any) error {
 	return invalid("the archive is damaged (%v); copy or export it again", cause)
 }
 
-// open reads an archive's manifest. The caller must close the decoder.
-func open(from io.Reader) (*zstd.Decoder, *tar.Reader, manifest, error) {
+func decompress(from io.Reader) *zstd.Decoder {
 	decoder, _ := zstd.NewReader(from, zstd.WithDecoderMaxWindow(maxWindow)) // the option is valid
-	archive, m := tar.NewReader(decoder), manifest{}
+	return decoder
+}
+
+// open reads the manifest of a decompressed archive.
+func open(from io.Reader) (*tar.Reader, manifest, error) {
+	archive, m := tar.NewReader(from), manifest{}
 	header, err := archive.Next()
 	switch {
 	case errors.As(err, new(*fs.PathError)):
@@ -75,13 +79,14 @@ func open(from io.Reader) (*zstd.Decoder, *tar.Reader, manifest, error) {
 			err = damaged("its manifest is invalid")
 		}
 	}
-	return decoder, archive, m, err
+	return archive, m, err
 }
 
 // IsArchive reports whether a file begins as an archive does.
 func IsArchive(file io.Reader) bool {
-	decoder, _, m, _ := open(file)
+	decoder := decompress(file)
 	defer decoder.Close()
+	_, m, _ := open(decoder)
 	return m.Version > 0
 }
 
@@ -103,8 +108,9 @@ func (m manifest) valid() bool {
 
 // Import adds an archive's images and layers, after it has read and checked all of them.
 func (im Importer) Import(ctx context.Context, from io.Reader) (r Result, err error) {
-	decoder, archive, m, err := open(from)
+	decoder := decompress(from)
 	defer decoder.Close()
+	archive, m, err := open(decoder)
 	if err == nil {
 		err = im.stage(ctx, m, archive, decoder, &r)
 	}

@@ -106,8 +106,8 @@ func bareDebian(b *testing.B) float64 {
 	return took
 }
 
-// BenchmarkCreateCiao times the first instance of ciao and the second, until the host's ciao
-// has an answer of the cluster in it.
+// BenchmarkCreateCiao times the first instance of ciao, the second and a fork, until the host's
+// ciao has an answer of the cluster in it.
 func BenchmarkCreateCiao(b *testing.B) {
 	p := build(b)
 	checkout, err := filepath.Abs("../..")
@@ -116,18 +116,21 @@ func BenchmarkCreateCiao(b *testing.B) {
 	b.Cleanup(func() { p.call("", "delete", "--all") })
 	answers := func(name string, args ...string) float64 {
 		begun := time.Now()
-		p.must(append([]string{"create", "ciao", "--name", name}, args...)...)
+		p.must(append(args, name)...)
 		said, err := exec.CommandContext(b.Context(), "sh", "-c", `eval "$1" && exec "$2" list nodes -f '{{.state}}'`, "sh", p.must("env", name), filepath.Join(checkout, "bin/ciao")).CombinedOutput()
 		if err != nil || string(said) != "ready\n" {
 			b.Fatalf("the nodes of %s: %q, %v", name, said, err)
 		}
 		return time.Since(begun).Seconds()
 	}
-	took := map[string][]float64{"first-s": {answers("first", "--fresh")}}
+	took := map[string][]float64{"first-s": {answers("first", "create", "ciao", "--fresh", "--name")}}
+	p.must("snapshot", "create", "--memory", "first", "ready")
 	p.must("quit", "first")
 	for b.Loop() {
-		took["second-s"] = append(took["second-s"], answers("second"))
+		took["second-s"] = append(took["second-s"], answers("second", "create", "ciao", "--name"))
 		p.must("delete", "second")
+		took["fork-s"] = append(took["fork-s"], answers("fork", "clone", "first:ready"))
+		p.must("delete", "fork")
 	}
 	report(b, took)
 }

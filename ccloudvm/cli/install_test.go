@@ -1,12 +1,19 @@
 package cli
 
 import (
+	"bufio"
 	"fmt"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -88,16 +95,40 @@ func BenchmarkInstall(b *testing.B) {
 	d := newDeveloper(b)
 	d.generate(`npx -y create-vite@9.4.1 app --template react --no-interactive; cd app; npm install --package-lock-only --no-audit
 git init -qb main; git add .; git -c user.name=a -c user.email=a@example.com commit -qm first`)
-	once := func(flags ...string) float64 {
-		return d.timed(append(append([]string{"run", "--rm", "--image", "build"}, flags...), "--", "test", "-e", "node_modules/vite")...)
+	var requests atomic.Int32
+	registry := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		requests.Add(1)
+		r.SetURL(&url.URL{Scheme: "https", Host: "registry.npmjs.org"})
+	}})
+	defer registry.Close()
+	d.env = append(d.env, "NPM_CONFIG_REGISTRY="+registry.URL)
+	// once returns how long the run and its install took.
+	once := func(flags ...string) (all, install float64) {
+		cmd := exec.CommandContext(b.Context(), d.path, slices.Concat([]string{"run", "--rm", "--image", "build"}, flags, []string{"--", "test", "-e", "node_modules/vite"})...)
+		cmd.Dir, cmd.Env = d.dir, slices.Concat(os.Environ(), d.env, []string{"XDG_DATA_HOME=" + d.home})
+		stderr, err := cmd.StderrPipe()
+		require.NoError(b, err)
+		began, installing := time.Now(), time.Time{}
+		require.NoError(b, cmd.Start())
+		for lines := bufio.NewScanner(stderr); lines.Scan(); b.Log(lines.Text()) {
+			if strings.Contains(lines.Text(), "$ npm install") {
+				installing = time.Now()
+			} else if strings.Contains(lines.Text(), "caching the installed") {
+				install = time.Since(installing).Seconds()
+			}
+		}
+		require.NoError(b, cmd.Wait())
+		return time.Since(began).Seconds(), install
 	}
-	once() // the set-up
 	took := map[string][]float64{}
 	for b.Loop() {
-		first := once("-e", fmt.Sprint("ROUND", len(took["first-s"]), "=1")) // no layer has this variable
-		second := once()
-		took["first-s"], took["second-s"] = append(took["first-s"], first), append(took["second-s"], second)
-		took["second/first"] = append(took["second/first"], second/first)
+		variable := []string{"-e", fmt.Sprint("ROUND", len(took["install-s"]), "=1")} // no layer has it yet
+		_, install := once(variable...)
+		requests.Store(0)
+		second, _ := once(variable...)
+		took["install-s"], took["second-s"] = append(took["install-s"], install), append(took["second-s"], second)
+		took["second/install"] = append(took["second/install"], second/install)
+		took["second-requests"] = append(took["second-requests"], float64(requests.Load()))
 	}
 	report(b, took)
 }
