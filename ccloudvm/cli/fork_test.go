@@ -37,8 +37,8 @@ git init -qb main; git -c core.compression=0 add .; git -c user.name=a -c user.e
 
 	d.must("clone", "app", "try", "--count", "3")
 	urls := map[string]string{}
-	for _, found := range regexp.MustCompile(`(try-\d) is running: (\S+)`).FindAllStringSubmatch(d.said, -1) {
-		urls[found[1]] = found[2]
+	for _, found := range regexp.MustCompile(`(try-\d) is running: (?:http://)?(\S+)`).FindAllStringSubmatch(d.said, -1) {
+		urls[found[1]] = "http://" + found[2]
 	}
 	if len(urls) != 3 {
 		t.Fatalf("the forks have the URLs %v", urls)

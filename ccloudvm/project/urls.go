@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"maps"
@@ -60,8 +61,8 @@ func (p *Project) Endpoints(ctx context.Context, vm VM, skip []int) ([]Endpoint,
 	}
 }
 
-// URLs returns the addresses of the web servers in a fork that has just resumed. If its project has
-// the key localhost, the fork gets its own ports there.
+// URLs returns the addresses of the servers in a fork that has just resumed; those of web servers
+// are URLs. If its project has the key localhost, the fork gets its own ports there.
 func URLs(ctx context.Context, m *instance.Manager, i ccloudvm.Instance) (urls []string, err error) {
 	r, err := m.Record(i.Name)
 	if err != nil {
@@ -73,10 +74,11 @@ func URLs(ctx context.Context, m *instance.Manager, i ccloudvm.Instance) (urls [
 			break
 		}
 	}
+	vm.patience *= 2 // many forks may resume at once
 	endpoints, err := (&Project{m: m}).Endpoints(ctx, vm, nil)
 	for _, e := range endpoints {
-		if e.URL != "" {
-			urls = append(urls, e.URL)
+		if e.Active {
+			urls = append(urls, cmp.Or(e.URL, e.At))
 		}
 	}
 	return urls, err
