@@ -24,10 +24,11 @@ import (
 
 // A Consumer is a workload or a project whose layers are wanted.
 type Consumer struct {
-	Label string
 	// Name is as in [layer.Layer.Served]. One that ends with a line break stands for all machines
 	// of a project.
 	Name string
+	// Missing is the error message if it has no layer.
+	Missing string
 }
 
 // An Export has the files of an archive open, so that a prune cannot take them away.
@@ -86,7 +87,7 @@ func (e *Export) choose(layers []layer.Layer, c Consumer) error {
 		}
 	}
 	if len(latest) == 0 {
-		return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("nothing is cached for %s: make a VM of it first, for example with `ccloudvm run --rm`", c.Label)}
+		return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: c.Missing}
 	}
 	for _, name := range slices.Sorted(maps.Keys(latest)) {
 		if err := e.addChain(layers, latest[name]); err != nil {

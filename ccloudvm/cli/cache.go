@@ -43,7 +43,11 @@ software with your mounts, so import only archives that you trust.`,
 
 func consumers(m *instance.Manager, workloads []string) (list []cache.Consumer, err error) {
 	for _, name := range workloads {
-		list = append(list, cache.Consumer{Label: "the workload " + name, Name: create.Consumer(m, name)})
+		missing := "nothing is cached for the workload " + name + ": make a VM of it first, and name the archive before the workload"
+		if _, absent := m.Record(name); absent == nil {
+			missing = name + " is a VM, and an export takes workloads: name the VM's workload, or run this in its project without a name"
+		}
+		list = append(list, cache.Consumer{Name: create.Consumer(m, name), Missing: missing})
 	}
 	if len(list) > 0 {
 		return list, nil
@@ -52,7 +56,7 @@ func consumers(m *instance.Manager, workloads []string) (list []cache.Consumer, 
 	if err != nil || p == nil {
 		return nil, cmp.Or(err, terminal.Usage("outside a project, name a workload, as in: ccloudvm cache export FILE %s", standard))
 	}
-	return []cache.Consumer{{Label: "the project in " + p.Dir, Name: p.Consumer()}}, nil
+	return []cache.Consumer{{Name: p.Consumer(), Missing: "nothing is cached for the project in " + p.Dir + ": run `ccloudvm run --rm -- true` first"}}, nil
 }
 
 func (c *command) exportCache(run *cli.Context, m *instance.Manager) error {

@@ -58,12 +58,15 @@ git init -qb main; git -c core.compression=0 add .; git -c user.name=a -c user.e
 	}
 	d.onHost(`XDG_DATA_HOME=$0 git fetch try-3; git log try-3/main | grep forked`, d.home)
 
+	d.must("run", "app", "--", "git", "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "--allow-empty", "-qm", "attempt")
+	d.onHost(`XDG_DATA_HOME=$0 git fetch app`, d.home)
 	d.must("run", "app", "--", "docker", "exec", "app-db-1", "psql", "-U", "postgres", "-c", "drop table visits")
 	d.must("snapshot", "restore", "app", "seeded")
 	awaitPage(t, site+"/?add", "Visits: 2")
 	if got := started("app"); got != original {
 		t.Errorf("the restore has restarted the containers: %q, was %q", got, original)
 	}
+	d.onHost(`XDG_DATA_HOME=$0 git fetch app; git log app/ccloudvm-before-restore-main | grep attempt`, d.home)
 	d.must("delete", "app")
 	d.must("prune")
 	awaitPage(t, urls["try-1"]+"/?add", "Visits: 2")
@@ -138,6 +141,7 @@ func TestDevelopmentVMForks(t *testing.T) {
 			t.Errorf("after %v, the original has %q", signal, got)
 		}
 	}
+	refused("was not completed", "start", "late")
 	p.must("delete", "late", "vm")
 	p.must("prune")
 	for _, args := range [][]string{{"restart", "b-1"}, {"start", "disk"}} {

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -69,7 +70,7 @@ running programs; for any other, stop the instance first. The present state is l
 snapshot has it. An instance with --copy gets such a snapshot if it may have unfetched work.`,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
-			if err == nil && run.NArg() == 1 && snapshot != "" {
+			if err == nil && run.Args().First() == snapshot && run.NArg() == 1 && snapshot != "" {
 				err = c.confirm(run, m, "Replace the disk contents of %s with this snapshot?", name)
 			}
 			if err != nil {
@@ -92,7 +93,7 @@ func (c *command) deleteSnapshot() *cli.Command {
 		UsageText: "  ccloudvm snapshot delete vm1 before-upgrade", BashComplete: c.completeSnapshot,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
-			if err == nil && run.NArg() == 1 && snapshot != "" {
+			if err == nil && run.Args().First() == snapshot && run.NArg() == 1 && snapshot != "" {
 				err = c.confirm(run, m, "Delete this snapshot of %s?", name)
 			}
 			if err != nil {
@@ -106,6 +107,9 @@ func (c *command) deleteSnapshot() *cli.Command {
 // inOne parses [NAME] WORD. NAME is optional if there is only one instance. word is empty if the
 // only argument names an instance.
 func inOne(words []string, m *instance.Manager) (name, word string, err error) {
+	if len(words) == 1 {
+		words = strings.SplitN(words[0], ":", 2) // as clone takes it
+	}
 	names, err := m.Layout.Names()
 	switch {
 	case err != nil:

@@ -57,6 +57,9 @@ func (t *throwaway) flags() []cli.Flag {
 
 // checkUnused refuses those flags without --rm.
 func (t *throwaway) checkUnused(run *cli.Context) error {
+	if run.IsSet("from") {
+		return terminal.Usage("--from makes a throw-away fork: add --rm")
+	}
 	for _, flag := range t.flags()[1:] {
 		if name := flag.Names()[0]; run.IsSet(name) {
 			return terminal.Usage("--%s is for a throw-away VM; leave it out, or use --rm with a workload", name)

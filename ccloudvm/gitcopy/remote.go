@@ -65,6 +65,34 @@ func (c *Copy) Register(ctx context.Context, name, url, program string) error {
 	return nil
 }
 
+// KeepFetched gives a second name to the fetched commits that only the remote's branches have, and
+// returns these names. After the guest is rewound, the next fetch replaces those branches.
+func (c *Copy) KeepFetched(ctx context.Context) (kept []string, err error) {
+	if c.Remote == "" {
+		return nil, nil
+	}
+	prefix, taken := "refs/remotes/"+c.Remote+"/", c.refs(ctx, c.Remote)
+	for _, ref := range taken {
+		only, err := git(ctx, c.Dir, "rev-list", "--max-count=1", ref, "--not", "--branches", "--tags", "--glob="+prefix+"ccloudvm-*", "--")
+		if err != nil {
+			return kept, err
+		}
+		if only == "" {
+			continue
+		}
+		label := item{kind: "before-restore-" + strings.TrimPrefix(ref, prefix), dir: "/"}.label()
+		name := label
+		for n := 2; slices.Contains(taken, prefix+name); n++ {
+			name = fmt.Sprint(label, "-", n)
+		}
+		if _, err := git(ctx, c.Dir, "update-ref", "--no-deref", prefix+name, ref); err != nil {
+			return kept, err
+		}
+		kept, taken = append(kept, c.Remote+"/"+name), append(taken, prefix+name)
+	}
+	return kept, nil
+}
+
 // Unregister removes the remote if it still has that URL. Refs stay if no local branch has their
 // commits. A failure leaves only a remote that says that its VM is gone.
 func (c *Copy) Unregister(ctx context.Context, url string) {

@@ -41,6 +41,11 @@ func (m *Manager) enterable(ctx context.Context, name string) (*state.Record, ti
 	if err != nil {
 		return nil, 0, err
 	}
+	// An interrupted fork may still have the identity of its original, and delete would not protect
+	// work in it.
+	if r.Interrupted() && !state.Held(m.Layout.Dir(name)+state.LockSuffix) {
+		return nil, 0, checkComplete(r)
+	}
 	m.replaceSupervisor(ctx, r)
 	if err := m.awaitCheckpoint(ctx, r); err != nil {
 		return nil, 0, err

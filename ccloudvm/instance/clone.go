@@ -210,9 +210,6 @@ func (c *cloning) record(name string, fork bool) *state.Record {
 	if r.Copy != nil {
 		r.Copy = new(*r.Copy)
 		r.Copy.Remote = ""
-		if !exists(r.Copy.Dir) {
-			r.Copy = nil
-		}
 	}
 	r.Spec.VM.HostIP, r.Spec.VM.QEMUPort = "", 0
 	withoutPrograms(&r)
@@ -323,7 +320,7 @@ func (c *cloning) finish(ctx context.Context, one *clone) error {
 			return err
 		}
 	}
-	if r.Copy != nil {
+	if r.Copy != nil && exists(r.Copy.Dir) {
 		if err := m.RegisterRemote(ctx, r); err != nil {
 			return err
 		}

@@ -149,7 +149,7 @@ func copyRemedy(r *state.Record) string {
 
 func (m *Manager) startCopy(ctx context.Context, name string) (err error) {
 	if _, running := m.Layout.Process(name); !running {
-		m.Waiting.say(Message, "starting %s, to look for work that you have not fetched", name)
+		m.Waiting.say(Message, "starting %s, to look for work that you have not fetched; if it is not deleted, it keeps running", name)
 		_, err = m.Start(ctx, name, state.Overrides{}, nil)
 	}
 	return err

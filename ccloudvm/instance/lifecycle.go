@@ -32,6 +32,8 @@ func (m *Manager) Start(ctx context.Context, name string, o state.Overrides, rep
 	}
 	if running, err := m.clearAway(ctx, name); err != nil {
 		return ccloudvm.Instance{}, err
+	} else if running && r.Interrupted() {
+		return ccloudvm.Instance{}, checkComplete(r)
 	} else if running && o.Any() {
 		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is already running: change it with `ccloudvm edit`"}
 	} else if running {

@@ -7,12 +7,14 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // RestoreSnapshot returns an instance to a snapshot: the disk's content and size, the CPUs and the
@@ -101,6 +103,15 @@ func (d *Draft) loadCheckpoint(dir string, c state.Checkpoint) error {
 func (d *Draft) vacate(ctx context.Context) error {
 	r, m := d.Record, d.m
 	keep := r.Copy != nil
+	if keep {
+		refs, err := r.Copy.KeepFetched(ctx)
+		if err != nil {
+			return ccloudvm.HostError("cannot keep the commits that you have fetched from "+r.Name, err)
+		}
+		if len(refs) > 0 {
+			m.Waiting.say(Message, "The commits that you have fetched from %s are kept as %s.", r.Name, terminal.Printable(strings.Join(refs, ", ")))
+		}
+	}
 	if d.Running() {
 		// Nothing is ended that could not start again.
 		if err := errors.Join(m.checkValues(r), r.CheckProjectPaths(), checkMounts(r.Spec.VM.Mounts)); err != nil {
@@ -165,5 +176,5 @@ func (m *Manager) checkDisplaced(r *state.Record) error {
 }
 
 func displacedRemedy(name, snapshot string) string {
-	return fmt.Sprintf("get it back with `ccloudvm snapshot restore %s %s`, or discard it with `ccloudvm snapshot delete %[1]s %[2]s`", name, snapshot)
+	return fmt.Sprintf("fetch it with `ccloudvm clone %s:%s %[2]s && ccloudvm delete --fetch %[2]s` if you need it, and then run `ccloudvm snapshot delete %[1]s %[2]s`", name, snapshot)
 }

@@ -78,6 +78,10 @@ type Record struct {
 	Secrets []egress.Secret `json:"secrets,omitempty"`
 }
 
+// Interrupted reports whether the instance is incomplete, and was neither kept after a failure nor
+// can be resumed. Such is a clone until its command has finished.
+func (r *Record) Interrupted() bool { return !r.Complete && r.Request == nil && r.Failure == "" }
+
 // Arch is the guest's architecture.
 func (r *Record) Arch() arch.Arch { return arch.Of(r.Spec.VM.Architecture()) }
 
