@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,7 +69,7 @@ git init -qb main; git -c core.compression=0 add .; git -c user.name=a -c user.e
 	}
 	d.onHost(`XDG_DATA_HOME=$0 git fetch app; git log app/ccloudvm-before-restore-main | grep attempt`, d.home)
 	d.must("delete", "app")
-	d.must("prune")
+	d.prune()
 	awaitPage(t, urls["try-1"]+"/?add", "Visits: 2")
 }
 
@@ -143,7 +144,7 @@ func TestDevelopmentVMForks(t *testing.T) {
 	}
 	refused("was not completed", "start", "late")
 	p.must("delete", "late", "vm")
-	p.must("prune")
+	p.prune()
 	for _, args := range [][]string{{"restart", "b-1"}, {"start", "disk"}} {
 		if p.must(args...); sh(args[1], "hostname; cat /src/file") != args[1]+" host" {
 			t.Errorf("%s boots without its name or its mount", args[1])
@@ -218,4 +219,12 @@ func bareSave(b *testing.B, layout state.Layout) {
 	defer file.Close()
 	require.NoError(b, monitor.Save(b.Context(), file))
 	require.NoError(b, monitor.Continue(b.Context()))
+}
+
+// prune prunes the test's home, and spares the images that all tests share.
+func (p *binary) prune() {
+	p.t.Helper()
+	own := *p
+	own.env = append(slices.Clip(p.env), "XDG_CACHE_HOME="+p.t.TempDir(), "CCLOUDVM_CACHE=")
+	own.must("prune")
 }

@@ -83,7 +83,7 @@ printf 'deps\n.venv\n' > .gitignore; touch removed`+commit, installing)
 			if out := p.must("run", "--", "cat", "uv.lock", "deps/lock"); out != "3\n3\n" || strings.Contains(p.must("snapshot", "list"), "checkpoint") {
 				t.Errorf("after a killed checkpoint: %q", out)
 			}
-			p.must("prune")
+			p.prune()
 			p.must("restart")
 			p.must("run", "--", "cmp", "uv.lock", "deps/lock")
 		})
@@ -103,8 +103,8 @@ git init -qb main; git add .; git -c user.name=a -c user.email=a@example.com com
 	defer registry.Close()
 	d.env = append(d.env, "NPM_CONFIG_REGISTRY="+registry.URL)
 	// once returns how long the run and its install took.
-	once := func(flags ...string) (all, install float64) {
-		cmd := exec.CommandContext(b.Context(), d.path, slices.Concat([]string{"run", "--rm", "--image", "build"}, flags, []string{"--", "test", "-e", "node_modules/vite"})...)
+	once := func() (all, install float64) {
+		cmd := exec.CommandContext(b.Context(), d.path, "run", "--rm", "--image", "build", "--", "test", "-e", "node_modules/vite")
 		cmd.Dir, cmd.Env = d.dir, slices.Concat(os.Environ(), d.env, []string{"XDG_DATA_HOME=" + d.home})
 		stderr, err := cmd.StderrPipe()
 		require.NoError(b, err)
@@ -122,10 +122,10 @@ git init -qb main; git add .; git -c user.name=a -c user.email=a@example.com com
 	}
 	took := map[string][]float64{}
 	for b.Loop() {
-		variable := []string{"-e", fmt.Sprint("ROUND", len(took["install-s"]), "=1")} // no layer has it yet
-		_, install := once(variable...)
+		d.onHost(fmt.Sprint("git checkout -qb round", len(took["install-s"]))) // no layer serves it yet
+		_, install := once()
 		requests.Store(0)
-		second, _ := once(variable...)
+		second, _ := once()
 		took["install-s"], took["second-s"] = append(took["install-s"], install), append(took["second-s"], second)
 		took["second/install"] = append(took["second/install"], second/install)
 		took["second-requests"] = append(took["second-requests"], float64(requests.Load()))

@@ -4,8 +4,8 @@ import (
 	"slices"
 )
 
-// An Install describes a run of a project's install commands (ADR 139). Its layer is only a warm
-// start: the commands run again in every VM.
+// An Install describes a run of a project's install commands (ADR 139). Its layer is a warm
+// start: the commands run again, unless they provably have nothing to do.
 type Install struct {
 	Repository
 	// Scope is a digest of the commands, and of whatever else two VMs of the repository must have

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // installCommands returns the commands that precede the first server or container.
@@ -70,8 +71,10 @@ func (p *Project) Repository() (r layer.Repository) {
 // Consumer returns how the names of the project's machines begin in [layer.Layer.Served].
 func (p *Project) Consumer() string { return p.Dir + "\n" }
 
-// lockFiles decide what an install fetches. Missing one only makes a later install slower.
-var lockFiles = strings.Fields(`package.json package-lock.json npm-shrinkwrap.json pnpm-lock.yaml yarn.lock bun.lock bun.lockb
+// lockFiles decide what an install fetches. Except for npm's, missing one only makes a later
+// install slower.
+var lockFiles = strings.Fields(`.npmrc .nvmrc .node-version .tool-versions mise.toml .mise.toml
+	package.json package-lock.json npm-shrinkwrap.json pnpm-lock.yaml yarn.lock bun.lock bun.lockb
 	pyproject.toml uv.lock poetry.lock Pipfile Pipfile.lock setup.py requirements.txt requirements-dev.txt requirements_dev.txt
 	dev-requirements.txt requirements/base.txt requirements/dev.txt requirements/development.txt requirements/local.txt
 	Gemfile.lock composer.lock Cargo.lock go.sum mix.lock pom.xml build.gradle build.gradle.kts`)
@@ -103,14 +106,52 @@ func lockDigest(dir string, guestOnly []string) string {
 // The other commands remain in vm.
 func (p *Project) runInstall(ctx context.Context, vm *VM, m machine, o Options, run func(*VM) error) error {
 	all, count, began := vm.commands, len(m.installCommands()), time.Now()
-	vm.commands = all[:count]
-	if err := run(vm); err != nil {
-		return err
+	if vm.commands = all[:count]; !p.isInstalled(vm, o) {
+		if err := run(vm); err != nil {
+			return err
+		}
 	}
 	vm.commands = all[count:]
 	// With a mount, the commands have seen any branch that was checked out meanwhile.
-	if now := p.install(m, o); now == nil || now.Key("") != vm.install.Key("") {
+	now := p.install(m, o)
+	if now == nil || now.Key("") != vm.install.Key("") {
 		return nil
 	}
+	if now.Locks != vm.install.Locks { // it is unclear which of them the commands have read
+		vm.install.Locks = "changed"
+	}
 	return p.m.KeepInstall(ctx, vm.Name, p.Consumer()+m.Name, *vm.install, time.Since(began), func(e instance.Event) { o.Say("%s", e.Text) })
+}
+
+var (
+	// npmInstall captures the directory of a plain install.
+	npmInstall = lazyregexp.New(`^(?:cd ([\w./-]+) && )?npm (?:install|ci)(?: --no-(?:save|audit|fund))*$`)
+	// readsMore matches a package.json whose install depends on other files of the project.
+	readsMore = lazyregexp.New(`"((pre|post)?(install|prepare)|prepublish|workspaces|gypfile)"\s*:|:\s*"(file:|link:|\.\.?/|~/|/)|\\u`)
+)
+
+// isInstalled reports whether the VM's layer provably has all that its commands would install. That
+// is known only of npm, which takes many seconds under emulation to find nothing to do.
+func (p *Project) isInstalled(vm *VM, o Options) bool {
+	r, err := p.m.Record(vm.Name)
+	if err != nil || len(o.Env) > 0 { // NODE_ENV, for example, changes the result
+		return false
+	}
+	had := p.m.Layout.Layers().Load(r.Layer).Install
+	return had != nil && had.Locks == vm.install.Locks && onlyLockFilesMatter(p.Dir, vm.commands, vm.install.GuestOnly)
+}
+
+func onlyLockFilesMatter(top string, commands []command, guestOnly []string) bool {
+	for _, c := range commands {
+		found := npmInstall.FindStringSubmatch(c.text)
+		if found == nil {
+			return false
+		}
+		manifest := readIn(top, filepath.Join(found[1], "package.json"))
+		if manifest == "" || readsMore.MatchString(manifest) || readIn(top, filepath.Join(found[1], "binding.gyp")) != "" ||
+			!slices.Contains(guestOnly, filepath.Join(found[1], "node_modules")) {
+			return false
+		}
+	}
+	return true
 }

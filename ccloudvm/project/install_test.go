@@ -31,3 +31,27 @@ func TestIdentify(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAPlainInstallIsSkipped(t *testing.T) {
+	for _, tt := range []struct {
+		manifest, command string
+		skipped           bool
+	}{
+		{`{"scripts": {"dev": "vite"}, "dependencies": {"vite": "^8.0.0"}}`, "cd web && npm install --no-save --no-audit", true},
+		{`{}`, "cd web && npm ci", true},
+		{`{}`, "npm ci", false},
+		{`{}`, "cd web && npm ci && npm run build", false},
+		{`{"scripts": {"postinstall": "prisma generate"}}`, "cd web && npm ci", false},
+		{`{"scripts": {"prepare": "husky"}}`, "cd web && npm ci", false},
+		{`{"workspaces": ["a"]}`, "cd web && npm ci", false},
+		{`{"dependencies": {"a": "file:a.tgz"}}`, "cd web && npm ci", false},
+		{`{"dependencies": {"a": "../a"}}`, "cd web && npm ci", false},
+	} {
+		dir := t.TempDir()
+		require.NoError(t, os.Mkdir(filepath.Join(dir, "web"), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "web/package.json"), []byte(tt.manifest), 0o600))
+		if got := onlyLockFilesMatter(dir, parseCommands([]string{tt.command}), []string{"web/node_modules"}); got != tt.skipped {
+			t.Errorf("%s with %s: skipped is %t", tt.command, tt.manifest, got)
+		}
+	}
+}
