@@ -75,6 +75,9 @@ func (d *Draft) checkpoint(ctx context.Context, snapshot, dir string) (saved sta
 	if saved, err = d.pauseAndSave(ctx, snapshot, dir); err != nil {
 		os.RemoveAll(dir) // on a full disk, the guest needs the space
 		if ctx.Err() == nil && !errors.As(err, new(*ccloudvm.Error)) {
+			if !d.RoomForMemory() {
+				err = fmt.Errorf("%w: free some disk space", err)
+			}
 			err = ccloudvm.HostError("cannot save the memory of "+d.Record.Name, err)
 		}
 	}
