@@ -43,7 +43,7 @@ func (m *Manager) enterable(ctx context.Context, name string) (*state.Record, ti
 	}
 	// An interrupted fork may still have the identity of its original, and delete would not protect
 	// work in it.
-	if r.Interrupted() && !state.Held(m.Layout.Dir(name)+state.LockSuffix) {
+	if m.abandoned(r) {
 		return nil, 0, checkComplete(r)
 	}
 	m.replaceSupervisor(ctx, r)
@@ -66,12 +66,20 @@ func (m *Manager) EnterSSH(ctx context.Context, name string) (*guest.Client, err
 	return m.awaitLogin(ctx, r, limit, m.Waiting)
 }
 
+// abandoned reports whether the command that was creating an instance has ended too early.
+func (m *Manager) abandoned(r *state.Record) bool {
+	return r.Interrupted() && !state.Held(m.Layout.Dir(r.Name)+state.LockSuffix)
+}
+
 func (m *Manager) loadRunning(name string) (*state.Record, state.Run, error) {
 	r, err := m.Layout.Load(name)
 	if err != nil {
 		return nil, state.Run{}, err
 	}
 	if _, running := m.Layout.Process(name); !running {
+		if m.abandoned(r) {
+			return nil, state.Run{}, checkComplete(r)
+		}
 		text := fmt.Sprintf("%s is not running: start it with `%s`", name, m.StartCommand(name))
 		if r.Throwaway.Owned() {
 			text = name + " is not running"

@@ -130,6 +130,9 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 	if err = m.startCopy(ctx, name); err == nil {
 		refs, err = m.rescue(ctx, r)
 	}
+	if err != nil && ctx.Err() != nil {
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: ctx.Err(), Text: name + " is kept, because its work was not yet fetched: repeat the command"}
+	}
 	if err != nil {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("cannot fetch the work in %s (%v): %s, or discard the work with `ccloudvm delete --force %[1]s`", name, err, copyRemedy(r))}
 	}
