@@ -112,7 +112,7 @@ func BenchmarkCreateCiao(b *testing.B) {
 	p := build(b)
 	checkout, err := filepath.Abs("../..")
 	require.NoError(b, err)
-	p.dir = checkout
+	p.dir, p.env = checkout, []string{"HTTP_PROXY=" + os.Getenv("HTTP_PROXY")} // the guest may install packages
 	b.Cleanup(func() { p.call("", "delete", "--all") })
 	answers := func(name string, args ...string) float64 {
 		begun := time.Now()

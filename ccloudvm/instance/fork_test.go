@@ -27,12 +27,15 @@ type contents struct {
 	memory string
 }
 
+// clusterKiB returns the offset of a cluster of contents. It precedes the first partition, because
+// the supervisor trims the free space of the file system.
+func clusterKiB(index int) int { return 512 + 64*index }
+
 // family is a model of an instance and its clones.
 type family struct {
 	*testing.T
 	m         *Manager
 	random    *rand.Rand
-	firstMiB  int // of the disk's clusters in contents
 	vms       map[string]*contents
 	snapshots map[string]map[string]contents
 }
@@ -41,7 +44,7 @@ type family struct {
 func TestForksAtRandom(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			(&family{T: t, m: stoppedInstance(t), firstMiB: 32}).live("web", "", seed, 50)
+			(&family{T: t, m: stoppedInstance(t)}).live("web", "", seed, 50)
 		})
 	}
 }
@@ -54,7 +57,7 @@ func TestDevelopmentVMForksAtRandom(t *testing.T) {
 	withPython(t, m, tinyGuest(t, m, "vm"))
 	require.NoError(t, state.WriteFile(m.Layout.File("vm", state.UserDataFile), []byte("{}")))
 	inside(t, m, "vm", "echo first > /tmp/word")
-	(&family{T: t, m: m, firstMiB: 1000}).live("vm", "first", 1, 70)
+	(&family{T: t, m: m}).live("vm", "first", 1, 70)
 }
 
 func (f *family) live(name, memory string, seed uint64, steps int) {
@@ -141,18 +144,18 @@ func (f *family) write(name, word string) {
 	at := f.random.IntN(len(now.disk))
 	now.disk[at] = byte(f.random.IntN(256))
 	if now.memory == "" {
-		shell(f.T, `qemu-io -c "$1" "$2"`, fmt.Sprintf("write -P %d %dM 1", now.disk[at], f.firstMiB+at), f.m.Layout.File(name, state.DiskFile))
+		shell(f.T, `qemu-io -c "$1" "$2"`, fmt.Sprintf("write -P %d %dk 1", now.disk[at], clusterKiB(at)), f.m.Layout.File(name, state.DiskFile))
 		return
 	}
 	now.memory = word
-	inside(f.T, f.m, name, fmt.Sprintf(`echo %s > /tmp/word; printf '\%o' | dd of=/dev/vda bs=1M seek=%d conv=notrunc,fsync`, word, now.disk[at], f.firstMiB+at))
+	inside(f.T, f.m, name, fmt.Sprintf(`echo %s > /tmp/word; printf '\%o' | dd of=/dev/vda bs=1k seek=%d conv=notrunc,fsync`, word, now.disk[at], clusterKiB(at)))
 }
 
 func (f *family) check(name string) {
 	want, path := f.vms[name], f.m.Layout.File(name, state.DiskFile)
 	args := []string{"-r", "-U", path}
 	for at, value := range want.disk {
-		args = append(args, "-c", fmt.Sprintf("read -P %d %dM 1", value, f.firstMiB+at))
+		args = append(args, "-c", fmt.Sprintf("read -P %d %dk 1", value, clusterKiB(at)))
 	}
 	if out, err := exec.Command("qemu-io", args...).CombinedOutput(); err != nil || strings.Contains(string(out), "failed") {
 		f.Fatalf("the disk of %s: %v\n%s", name, err, out)
