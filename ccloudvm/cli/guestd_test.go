@@ -207,11 +207,11 @@ func TestDevelopmentVMOfTheLastRelease(t *testing.T) {
 	works("stopped")
 	p.must("down")
 
-	// The earlier layer's disk boots once, and then has a RAM snapshot with guestd.
-	for _, phase := range []string{"boot", "wake"} {
+	// The earlier layer has another key (docs/operate/upgrade.md), so the set-up runs once more.
+	for _, cached := range []bool{false, true} {
 		p.must("delete", "--all")
-		if p.must("up", "--trust"); !strings.Contains(p.said, "using a cached set-up") || !strings.Contains(p.said, "] "+phase+": ok") {
-			t.Errorf("a new VM does not %s from the cache: %s", phase, p.said)
+		if p.must("up", "--trust"); strings.Contains(p.said, "] wake: ok") != cached {
+			t.Errorf("a new VM must resume from the cache: %t\n%s", cached, p.said)
 		}
 	}
 }
