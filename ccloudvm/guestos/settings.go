@@ -44,14 +44,23 @@ type Applied struct {
 	Advice            string `json:"-"` // for the user
 }
 
-// ApplySettings updates the guest's own name in /etc/hosts, its proxy, and git's default identity,
-// which is given in the syntax of git-config(1). An empty identity changes nothing.
-func (g *Guest) ApplySettings(ctx context.Context, proxy Proxy, git string) (a Applied, err error) {
+// Git is what a guest's git gets from the host. Its zero value changes nothing.
+type Git struct {
+	Config   string // defaults, in the syntax of git-config(1)
+	OwnHooks bool   // keep core.hooksPath out of the repositories that are mounted
+}
+
+// ApplySettings updates the guest's own name in /etc/hosts, its proxy, and its git.
+func (g *Guest) ApplySettings(ctx context.Context, proxy Proxy, git Git) (a Applied, err error) {
 	hosts, err := templates.Read("ccloudvm/hosts.sh")
+	var wrapper string
+	if err == nil && git.OwnHooks {
+		wrapper, err = templates.Read("ccloudvm/git.sh")
+	}
 	if err != nil {
 		return a, err
 	}
 	var out guest.Tail
-	err = g.do(ctx, guestd.Call{Operation: "settings", Arguments: object{"hosts": hosts, "proxy": proxy, "git": git}, Result: &a, Stdout: &out})
+	err = g.do(ctx, guestd.Call{Operation: "settings", Arguments: object{"hosts": hosts, "proxy": proxy, "git": git.Config, "git_wrapper": wrapper}, Result: &a, Stdout: &out})
 	return Applied{terminal.Printable(a.Hosts), terminal.Printable(a.Proxy), terminal.Printable(a.Git), out.LastLine()}, err
 }

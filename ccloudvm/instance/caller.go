@@ -76,7 +76,7 @@ func (c Caller) Workspace(ctx context.Context) workload.Workspace {
 	ws.User, ws.UID, ws.GID = c.login()
 	total, available := hostmemory.Allowed().MiB()
 	ws.HostShare = hostShare(runtime.NumCPU(), total, available)
-	identity := c.gitIdentity(ctx)
+	identity := c.gitIdentity(ctx, "")
 	ws.GitUserName, ws.GitEmail = forTemplates(identity.name), forTemplates(identity.email)
 	return ws
 }

@@ -1,24 +1,44 @@
 package instance
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
 
 // gitIdentity is the author of a user's commits.
 type gitIdentity struct{ name, email string }
 
-// gitIdentity reads the caller's global git configuration and the files that it includes. The
-// result is empty if there is none, or no git.
-func (c Caller) gitIdentity(ctx context.Context) (identity gitIdentity) {
+// gitFor returns the settings of an instance's git.
+func (c Caller) gitFor(ctx context.Context, r *state.Record) guestos.Git {
+	var checkout string
+	if r.Copy != nil {
+		checkout = r.Copy.Dir
+	} else if r.Project != nil { // a throw-away VM has no Dir
+		checkout = cmp.Or(r.Project.Dir, r.Project.GuestDir)
+	}
+	return guestos.Git{Config: c.gitIdentity(ctx, checkout).config(), OwnHooks: r.Project != nil && r.Copy == nil}
+}
+
+// gitIdentity reads the caller's git configuration as it applies in a checkout, or else the global
+// one. The result is empty if there is none, or no git. Reading it runs no configured program.
+func (c Caller) gitIdentity(ctx context.Context, checkout string) (identity gitIdentity) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "git", "config", "--null", "--get-regexp", `^user\.(name|email)$`)
 	// Unlike --global, this reads ~/.config/git/config even if ~/.gitconfig exists.
-	cmd.Env = append(os.Environ(), "HOME="+c.Home, "XDG_CONFIG_HOME="+c.Getenv("XDG_CONFIG_HOME"), "GIT_CONFIG_NOSYSTEM=1", "GIT_DIR="+os.DevNull)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "GIT_DIR=") })
+	cmd.Env = append(cmd.Env, "HOME="+c.Home, "XDG_CONFIG_HOME="+c.Getenv("XDG_CONFIG_HOME"), "GIT_CONFIG_NOSYSTEM=1")
+	if cmd.Dir = checkout; !exists(checkout) {
+		cmd.Dir, cmd.Env = "", append(cmd.Env, "GIT_DIR="+os.DevNull)
+	}
 	out, _ := cmd.Output()
 	for entry := range strings.SplitSeq(string(out), "\x00") {
 		switch key, value, _ := strings.Cut(entry, "\n"); key {

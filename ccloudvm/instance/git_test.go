@@ -20,11 +20,12 @@ func TestGitIdentityReachesTheGuest(t *testing.T) {
 	onHost := func(file, key, value string) {
 		require.NoError(t, exec.Command("git", "config", "--file", filepath.Join(caller.Home, file), key, value).Run())
 	}
+	var checkout string
 	expect := func(key, want string) {
 		t.Helper()
 		const apply = "import settings, sys; _, settings.GIT_SYSTEM, settings.GIT_OURS, text = sys.argv; settings.update_git(text)"
 		system := g.root + "/etc/gitconfig"
-		require.NoError(t, vmtest.Python(t.Context(), "-c", apply, system, system+".ccloudvm", caller.gitIdentity(t.Context()).config()).Run())
+		require.NoError(t, vmtest.Python(t.Context(), "-c", apply, system, system+".ccloudvm", caller.gitIdentity(t.Context(), checkout).config()).Run())
 		if got, _ := exec.Command("git", append([]string{"config", "--includes", "--file", system}, strings.Fields(key)...)...).Output(); string(got) != want {
 			t.Errorf("%s is %q, want %q", key, got, want)
 		}
@@ -41,6 +42,13 @@ func TestGitIdentityReachesTheGuest(t *testing.T) {
 
 	onHost("included", "user.name", "Renamed")
 	expect("user.name", "Renamed\n")
+	checkout = filepath.Join(caller.Home, "work/app")
+	require.NoError(t, exec.Command("git", "init", checkout).Run())
+	onHost(".gitconfig", "includeIf.gitdir:~/work/.path", "at-work")
+	onHost("at-work", "user.name", "At Work")
+	expect("user.name", "At Work\n")
+	onHost("work/app/.git/config", "user.name", "In This Checkout")
+	expect("user.name", "In This Checkout\n")
 	expect("--get-all include.path", "gitconfig.ccloudvm\n")
 	g.write("etc/gitconfig", "") // the guest's user opts out
 	expect("user.name", "")

@@ -204,7 +204,7 @@ func (m *Manager) followHost(ctx context.Context, g *guestos.Guest, r *state.Rec
 	note, err := m.note(r, added)
 	if err == nil {
 		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit)+state.UnitTimer, func(ctx context.Context) (err error) {
-			applied, err = m.applySettings(ctx, g, r, note, m.Caller.gitIdentity(ctx).config(), resumed)
+			applied, err = m.applySettings(ctx, g, r, note, m.Caller.gitFor(ctx, r), resumed)
 			return err
 		})
 	}
@@ -254,7 +254,7 @@ func (m *Manager) updatePeer(ctx context.Context, r *state.Record) error {
 			return err
 		}
 		defer g.Close()
-		_, err = m.applySettings(ctx, g, r, note, "", true)
+		_, err = m.applySettings(ctx, g, r, note, guestos.Git{}, true)
 		return err
 	})
 }
@@ -272,7 +272,7 @@ func (m *Manager) withProxyLock(ctx context.Context, name string, limit time.Dur
 }
 
 // applySettings gives a guest its settings, and records the proxy that it has.
-func (m *Manager) applySettings(ctx context.Context, g *guestos.Guest, r *state.Record, note proxyNote, git string, resumed bool) (guestos.Applied, error) {
+func (m *Manager) applySettings(ctx context.Context, g *guestos.Guest, r *state.Record, note proxyNote, git guestos.Git, resumed bool) (guestos.Applied, error) {
 	s := m.proxySettings(r, note)
 	s.Resumed = resumed
 	applied, err := g.ApplySettings(ctx, s, git)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -120,10 +121,34 @@ func readIn(dir, name string) string {
 	return string(text)
 }
 
-// mountRepository mounts the repository of a linked worktree, if the user agrees. Without it, all
-// but git works in the guest, so a refusal is no error.
+// hooksDir holds the guest's own .git/hooks.
+const hooksDir = "/var/lib/ccloudvm-git-hooks"
+
+// mountRepository gives the guests the project's repository, with hooks of their own: those that an
+// install adds would fail on the host, which lacks their programs.
 func (p *Project) mountRepository(machines []machine, o Options) {
 	w := findWorkTree(p.Dir)
+	p.mountCommon(w, machines, o)
+	hooks := filepath.Join(w.common, "hooks")
+	if target, _ := filepath.EvalSymlinks(hooks); w.top == "" || target != hooks || p.copied != "" {
+		return
+	}
+	for i := range machines {
+		m := &machines[i]
+		// A VM of an earlier release may rely on the shared hooks.
+		if r := p.vm(m.Name); r != nil && o.Request.Throwaway == nil && !slices.ContainsFunc(r.Project.Binds, func(b state.Bind) bool { return b.From == hooksDir }) {
+			continue
+		}
+		mounts := m.Workload.Spec.VM.Mounts
+		if at := slices.IndexFunc(mounts, func(m ccloudvm.Mount) bool { return inside(m.Path, hooks) && !m.ReadOnly }); at >= 0 {
+			m.link.Binds = append(m.link.Binds, state.Bind{From: hooksDir, To: mounts[at].InGuest() + strings.TrimPrefix(hooks, mounts[at].Path), Copied: true})
+		}
+	}
+}
+
+// mountCommon mounts the repository of a linked worktree, if the user agrees. Without it, all but
+// git works in the guest, so a refusal is no error.
+func (p *Project) mountCommon(w workTree, machines []machine, o Options) {
 	// The guest can rewrite .git, so the repository must name this worktree in turn.
 	if p.copied != "" || w.own == "" || w.top != p.Dir || inside(p.Dir, w.common) || pathIn(w.own, "gitdir", "") != filepath.Join(p.Dir, ".git") {
 		return

@@ -48,6 +48,8 @@ type Bind struct {
 	From     string `json:"from"`
 	To       string `json:"to"`
 	ReadOnly bool   `json:"read_only,omitempty"`
+	// Copied makes a new From start with the files that To has.
+	Copied bool `json:"copied,omitempty"`
 }
 
 // Orphaned says that the directory of a project's VM is gone, with the remedy. Otherwise it returns

@@ -180,6 +180,8 @@ def set_binds(user: str, binds: List[Dict[str, Any]]) -> None:
         if not os.path.isdir(entry.source):
             os.makedirs(entry.source)
             os.chown(entry.source, uid, gid)
+            if any(b.get("copied") and b["to"] == entry.path for b in binds) and os.path.isdir(entry.path):
+                run("cp", "-a", entry.path + "/.", entry.source)
         make_target(entry.path, uid, gid)
         system_mount(entry.source, entry.path, "", MS_BIND)
         if "ro" in entry.options.split(","):

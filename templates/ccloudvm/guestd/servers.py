@@ -5,6 +5,7 @@ The arguments and the report are guestos.Up and guestos.UpReport.
 import binascii
 import glob
 import os
+import re
 import subprocess
 import time
 from contextlib import suppress
@@ -22,6 +23,9 @@ Command = Dict[str, Any]  # text, server (an ID, or "") and composes
 Report = Dict[str, Any]
 PR_SET_DUMPABLE = 4
 SHOW_EVERY = 15  # seconds
+# pnpm asks before it recreates node_modules. Without a terminal, version 9 then exits with 0, and
+# version 10 fails. No variable or file turns only that question off.
+UNATTENDED_PNPM = 'pnpm() { command pnpm --config.confirmModulesPurge=false "$@"; }; '
 
 
 def say(text: str) -> None:
@@ -51,6 +55,8 @@ def run(text: str) -> int:
     it leaves behind can still write."""
     path = Session("up").path + ".log"
     files.overwrite(path, "")
+    if re.search(r"\bpnpm +i(nstall)?\b", text):
+        text = UNATTENDED_PNPM + text
     with open(path, "ab") as log, open(path, "rb", 0) as tail:
         process = subprocess.Popen(["sh", "-ec", text], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         pause, status = 0.002, None

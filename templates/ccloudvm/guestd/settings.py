@@ -11,6 +11,7 @@ import worker
 
 KNOWN_NAME = "/var/lib/ccloudvm/hostname"  # hosts.sh writes it
 GIT_SYSTEM, GIT_OURS = "/etc/gitconfig", "/etc/gitconfig.ccloudvm"
+GIT_WRAPPER = "/usr/local/bin/git"
 
 
 def update_hosts(script: str) -> None:
@@ -24,9 +25,10 @@ def update_proxy(settings: Dict[str, Any]) -> None:
             proxy.apply(json.dumps(settings))
 
 
-def update_git(config: str) -> None:
+def update_git(config: str, wrapper: str = "") -> None:
     """Stores git's default identity. It is included at the top of the system's file, so every
     setting of the guest's own wins. The include is added only once, and never through a link."""
+    wrap_git(wrapper)
     if not config or files.read(GIT_OURS) == config:
         return
     if not os.path.exists(GIT_OURS) and not os.path.islink(GIT_SYSTEM):
@@ -35,13 +37,20 @@ def update_git(config: str) -> None:
     files.replace(GIT_OURS, config)
 
 
-def apply(hosts: str, proxy: Dict[str, Any], git: str) -> Dict[str, str]:
+def wrap_git(script: str) -> None:
+    """Installs git.sh, unless the guest has no git, or one of its own in that place."""
+    had = files.read(GIT_WRAPPER) if script else ""
+    if script and had != script and os.path.exists("/usr/bin/git") and (not had or "ccloudvm's wrapper" in had[:80]):
+        files.replace(GIT_WRAPPER, script, 0o755)
+
+
+def apply(hosts: str, proxy: Dict[str, Any], git: str, git_wrapper: str) -> Dict[str, str]:
     """Returns the failure of each part that has failed. Advice for the user goes to the output."""
     failures = {}
     parts: Dict[str, Callable[[], None]] = {
         "hosts": lambda: update_hosts(hosts),
         "proxy": lambda: update_proxy(proxy),
-        "git": lambda: update_git(git),
+        "git": lambda: update_git(git, git_wrapper),
     }
     for name, update in parts.items():
         try:
