@@ -39,6 +39,7 @@ func (c *command) logs() *cli.Command {
 				if err != nil {
 					return err
 				}
+				cmd.Stdout = terminal.Plain(c.streams.Out)
 				return c.inGuest(run.Context, m, name, cmd, session{})
 			case cloudInit:
 				cmd := guest.Command{Argv: []string{"sudo", "cat", "/var/log/cloud-init-output.log"}}

@@ -36,23 +36,24 @@ func composeNames(variants ...string) (names []string) {
 	return names
 }
 
-// chooseStack prefers a development file, and returns the command that starts the chosen files.
-func (d *detector) chooseStack() (s *stack, start string) {
+// chooseComposition prefers a development file, and returns the command that starts the chosen
+// files.
+func (d *detector) chooseComposition() (s *composition, start string) {
 	base, dev := d.first(".", composeFiles...), d.first(".", composeDevFiles...)
 	switch {
 	case dev != "":
-		if s = d.loadStack(dev); !s.standsAlone() {
-			s = d.loadStack(base, dev)
+		if s = d.loadComposition(dev); !s.standsAlone() {
+			s = d.loadComposition(base, dev)
 		}
 		return s, "docker compose -f " + strings.Join(s.files, " -f ") + " up --build --detach"
 	case base != "":
-		return d.loadStack(base, d.first(".", composeOverrideFiles...)), "docker compose up --build --detach"
+		return d.loadComposition(base, d.first(".", composeOverrideFiles...)), "docker compose up --build --detach"
 	}
 	return nil, ""
 }
 
-// standsAlone reports whether the stack is complete, rather than an override of another file.
-func (s *stack) standsAlone() (hasPorts bool) {
+// standsAlone reports whether the composition is complete, rather than an override of another file.
+func (s *composition) standsAlone() (hasPorts bool) {
 	for _, v := range s.services {
 		if v.image == "" && v.context == "" || slices.ContainsFunc(v.dependsOn, func(name string) bool { return s.services[name] == nil }) {
 			return false
@@ -71,7 +72,7 @@ type roles struct {
 	sources   []string // the directories of the checkout that services build or mount
 }
 
-func (d *detector) classify(s *stack) (r roles) {
+func (d *detector) classify(s *composition) (r roles) {
 	for _, name := range slices.Sorted(maps.Keys(s.services)) {
 		v := s.services[name]
 		if v.optional {
@@ -117,9 +118,19 @@ func (d *detector) isSource(dir string) bool {
 		!isAuxiliary(dir) && slices.Contains([]string{"src", "app", "lib", "html"}, path.Base(dir)) && !d.isEmpty(dir)
 }
 
+// hasDevServers reports whether dev scripts can replace the services that only build the checkout.
+// They need published ports of the backing services.
+func (d *detector) hasDevServers(s *composition, r roles) bool {
+	isServed := func(dir string) bool {
+		return slices.ContainsFunc(d.servers(), func(c command) bool { return c.dir == dir && strings.HasSuffix(c.text, " run dev &") })
+	}
+	return len(r.published) == 0 && len(r.unmounted) == len(r.sources) && !slices.ContainsFunc(r.sources, func(dir string) bool { return !isServed(dir) }) &&
+		!slices.ContainsFunc(r.backing, func(name string) bool { return !s.services[name].hasPorts })
+}
+
 // compose starts the application with Compose, or only its backing services, or nothing.
 func (d *detector) compose() {
-	s, start := d.chooseStack()
+	s, start := d.chooseComposition()
 	if s == nil {
 		return
 	}
@@ -127,7 +138,7 @@ func (d *detector) compose() {
 	when, started, images := serving, r.all, strings.Join(r.published[:min(3, len(r.published))], ", ")
 	switch {
 	case s.problem != "":
-	case len(r.sources) > 0:
+	case len(r.sources) > 0 && !d.hasDevServers(s, r):
 		d.leaveOut("Compose runs this code", func(c command) bool {
 			return c.text != "mise install" && (c.dir == "." && c.phase == serving ||
 				slices.ContainsFunc(r.sources, func(dir string) bool { return within(dir, c.dir) || c.dir != "." && within(c.dir, dir) }))
@@ -146,7 +157,7 @@ func (d *detector) compose() {
 			d.note("%s runs a published image (%s) instead of this checkout, so that service is left out; give it a `build` to run the checkout in Compose.", file, images)
 		}
 		if len(started) == 0 {
-			d.add(when, ".", start, "does not run this checkout")
+			d.add(when, ".", start, "does not run this checkout as you edit it")
 			return
 		}
 		if len(started) < len(r.all) {
@@ -168,7 +179,7 @@ func (d *detector) compose() {
 }
 
 // composeProblem returns why starting some services is bound to fail, or "".
-func (d *detector) composeProblem(s *stack, services []string) string {
+func (d *detector) composeProblem(s *composition, services []string) string {
 	problem, file := s.problem, s.files[0]
 	for _, name := range services {
 		for _, envFile := range s.services[name].envFiles {

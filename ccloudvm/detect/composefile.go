@@ -35,8 +35,8 @@ type service struct {
 	hasTarget           bool // the build may stop before the last stage
 }
 
-// A stack is a set of merged Compose files. Compose's own loader would read the host's files.
-type stack struct {
+// A composition is a set of merged Compose files. Compose's own loader would read the host's files.
+type composition struct {
 	d         *detector
 	files     []string
 	services  map[string]*service
@@ -53,8 +53,8 @@ type composeFile struct {
 	Networks, Volumes map[string]any
 }
 
-func (d *detector) loadStack(files ...string) *stack {
-	s := &stack{d: d, services: map[string]*service{}, variables: map[string]string{}}
+func (d *detector) loadComposition(files ...string) *composition {
+	s := &composition{d: d, services: map[string]*service{}, variables: map[string]string{}}
 	for _, match := range assignment.FindAllStringSubmatch(d.text(".", ".env"), -1) {
 		s.variables[match[1]] = match[2]
 	}
@@ -67,7 +67,7 @@ func (d *detector) loadStack(files ...string) *stack {
 	return s
 }
 
-func (s *stack) read(file string) (content composeFile) {
+func (s *composition) read(file string) (content composeFile) {
 	if s.problem != "" {
 		return content
 	}
@@ -92,7 +92,7 @@ func (s *stack) read(file string) (content composeFile) {
 	return content
 }
 
-func (s *stack) load(file string) {
+func (s *composition) load(file string) {
 	content := s.read(file)
 	for _, include := range content.Include {
 		s.load(s.localPath(file, shortForm(include, "path")))
@@ -111,7 +111,7 @@ func (s *stack) load(file string) {
 }
 
 // merge adds a file's definition of a service to the earlier ones.
-func (s *stack) merge(into *service, file string, keys map[string]any) {
+func (s *composition) merge(into *service, file string, keys map[string]any) {
 	if extends := keys["extends"]; extends != nil {
 		from := file
 		if other, ok := field(extends, "file").(string); ok {
@@ -156,7 +156,7 @@ func (s *stack) merge(into *service, file string, keys map[string]any) {
 }
 
 // expand replaces variables as Compose does in the guest. It leaves very long texts alone.
-func (s *stack) expand(text string) string {
+func (s *composition) expand(text string) string {
 	const limit = 500
 	if len(text) > limit {
 		return text
@@ -175,7 +175,7 @@ func (s *stack) expand(text string) string {
 }
 
 // localPath resolves a path in a Compose file. It returns "" for one outside the project.
-func (s *stack) localPath(file, name string) string {
+func (s *composition) localPath(file, name string) string {
 	name = s.expand(name)
 	if joined := path.Join(path.Dir(file), name); fs.ValidPath(joined) && !path.IsAbs(name) && !strings.ContainsAny(name, ":~") {
 		return joined

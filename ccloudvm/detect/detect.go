@@ -8,6 +8,7 @@ package detect
 import (
 	"io/fs"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 )
@@ -25,7 +26,7 @@ type Options struct {
 type Result struct {
 	File  string   // the text of ccloudvm.yaml
 	Notes []string // what the user must know, one sentence each
-	Found bool     // the top directory has a manifest, manage.py or a Compose file
+	Found bool     // the top directory has a manifest, manage.py, a Compose file or a site
 	// Incomplete is set if commands are left out until the user fixes what a note names.
 	Incomplete bool
 }
@@ -72,7 +73,7 @@ func Project(files fs.FS, o Options) (Result, error) {
 	container := d.findDevContainer()
 	switch {
 	case !o.DevContainer:
-		d.detect()
+		found = d.detect() || found
 		if container != "" {
 			d.note("This repository has a dev container; to use it instead, run `ccloudvm init --devcontainer`.")
 		}
@@ -89,7 +90,8 @@ func Project(files fs.FS, o Options) (Result, error) {
 	return Result{File: file, Notes: d.notes, Found: found, Incomplete: d.incomplete}, err
 }
 
-func (d *detector) detect() {
+// detect fills in the plan, and reports whether the directory is a site without a manifest.
+func (d *detector) detect() (isSite bool) {
 	hasDevTask, miseProblem := d.mise()
 	for _, dir := range d.projects {
 		for _, l := range languages {
@@ -102,16 +104,33 @@ func (d *detector) detect() {
 	d.versionFiles("node", ".", ".nvmrc", ".node-version")
 	d.versionFiles("python", ".", ".python-version")
 	d.versionFiles("ruby", ".", ".ruby-version")
-	d.nodeFromDockerfile()
+	d.versionsFromHints()
 	d.leaveOutSideProjects()
 	d.devScript(hasDevTask)
+	d.makeTarget()
 	d.leaveOut(miseProblem, func(command) bool { return true })
 	d.compose()
-	d.checkSettings()
+	if !d.incomplete && !slices.ContainsFunc(d.commands, func(c command) bool { return c.phase == serving && c.leftOut != sideProject }) {
+		isSite = d.serve("", ".", "", d.installProblem())
+	}
+	d.provide()
+	d.noteServers()
 	// A database must not lose its directory while its Compose file is broken or on another branch.
 	for _, dir := range d.options.GuestOnly {
 		if d.isEmpty(dir) {
 			d.keepInGuest(dir)
+		}
+	}
+	return isSite
+}
+
+// noteServers names the servers that are left out, and says if edits need a restart.
+func (d *detector) noteServers() {
+	for _, c := range d.commands {
+		if c.phase == serving && c.leftOut == sideProject {
+			d.note("`%s` is not started, because it %s; to start it, uncomment it in ccloudvm.yaml.", strings.TrimSuffix(c.line(), " &"), c.leftOut)
+		} else if c.restart && c.leftOut == "" {
+			d.note("Edits show after `ccloudvm up --restart`.")
 		}
 	}
 }

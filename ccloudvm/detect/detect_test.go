@@ -49,10 +49,11 @@ func summarize(t *testing.T, dir fs.FS, o Options) summary {
 		Version, Inherits, VM, Packages any
 		Tools                           map[string]string
 		Project                         struct {
-			Localhost    bool
-			DevContainer string
-			GuestOnly    []string `yaml:"guest_only"`
-			Up           []string
+			Localhost                  bool
+			DevContainer               string
+			GuestOnly                  []string `yaml:"guest_only"`
+			EnvSamples                 []string `yaml:"env_samples"`
+			Up, Try, Migrate, Services []string
 		}
 	}
 	if err := yaml.Load([]byte(result.File), &file, yaml.WithKnownFields()); err != nil {
@@ -72,7 +73,13 @@ func summarize(t *testing.T, dir fs.FS, o Options) summary {
 		return strings.Join(values, "; ")
 	}
 	p := file.Project
-	return summary{check(tools, validTool.MatchString), check(p.GuestOnly, fs.ValidPath), check(p.Up, validCommand.MatchString), p.DevContainer, notes}
+	up := check(p.Up, validCommand.MatchString)
+	for i, list := range []string{check(p.Try, validCommand.MatchString), check(p.Migrate, validCommand.MatchString), check(p.Services, plainPath.MatchString), check(p.EnvSamples, fs.ValidPath)} {
+		if list != "" {
+			up += []string{" TRY ", " MIGRATE ", " SERVICES ", " SAMPLES "}[i] + list
+		}
+	}
+	return summary{check(tools, validTool.MatchString), check(p.GuestOnly, fs.ValidPath), up, p.DevContainer, notes}
 }
 
 func checkNote(t *testing.T, got, want string) {
@@ -105,23 +112,41 @@ var projects = []struct {
 	{"broken manifest", files{"package.json": "{\n,"},
 		"node=24", "node_modules", "", "package.json cannot be read (line 2"},
 	{"missing settings", files{"package.json": vite, ".env.example": "DATABASE_URL=", "Dockerfile": "FROM node:22-slim"},
-		"node=22", "node_modules", npm + "; npm run dev &", "`cp .env.example .env`"},
+		"node=22", "node_modules", npm + "; npm run dev & SAMPLES .env.example", ""},
 	{"new Django project", files{"manage.py": "import django"},
-		"uv=latest", ".venv", venv + "; uv pip install django; .venv/bin/python manage.py runserver &", ""},
+		"uv=latest", ".venv", venv + "; uv pip install django; .venv/bin/python manage.py runserver & MIGRATE .venv/bin/python manage.py migrate --no-input", ""},
 	{"Django below its manifest", files{"pyproject.toml": "", "uv.lock": "", "src/manage.py": "django"},
-		"uv=latest", ".venv", "uv sync --frozen; cd src && ../.venv/bin/python manage.py runserver &", ""},
+		"uv=latest", ".venv", "uv sync --frozen; cd src && ../.venv/bin/python manage.py runserver & MIGRATE cd src && ../.venv/bin/python manage.py migrate --no-input", ""},
 	{"UTF-16, which uv rejects", files{"manage.py": "django", ".python-version": "\xff\xfe3\x00.\x009\x00"},
 		"python=3.9; uv=latest", ".venv", "", "save it as UTF-8"},
 	{"side project", files{"go.mod": "go 1.22", "my tool/package.json": vite},
-		"go=1.26; node=24", "my tool/node_modules", "", ""},
+		"go=1.26; node=24", "my tool/node_modules", "", "`cd 'my tool' && npm run dev` is not started"},
 	{"front end two levels down", files{"UI/Web/package.json": vite, "UI/Web/api/package.json": vite},
 		"node=24", "UI/Web/node_modules", "cd UI/Web && " + npm + "; cd UI/Web && npm run dev &", ""},
 	{"Vue CLI", files{"package.json": `{"scripts": {"serve": "vue-cli-service serve"}}`},
 		"node=24", "node_modules", npm + "; npm run serve &", ""},
 	{"mise", files{"mise.toml": "[tools]\ngo = {version = '1.25'}\njq = '1'\n[tasks.dev]"},
 		"go=1.25", "", "mise install; mise run dev &", ""},
-	{"Rails", files{"Gemfile": "ruby '~> 3.3.1'", "Gemfile.lock": "", "bin/dev": "", "config/database.yml": "adapter: postgresql"},
-		"ruby=3.3", "", "BUNDLE_FROZEN=true bundle install; bin/dev &", "database server"},
+	{"Rails", files{"Gemfile": "ruby '~> 3.3.1'\ngem 'pg'\n# gem 'redis'", "Gemfile.lock": "", "bin/dev": "", "config/application.rb": ""},
+		"ruby=3.3", "", "BUNDLE_FROZEN=true bundle install; bin/dev & MIGRATE bundle exec rails db:prepare SERVICES postgres", ""},
+	{"Jekyll without a lock file", files{"Gemfile": "gem 'jekyll'", "_config.yml": ""},
+		"ruby=3.4", "", "bundle install TRY bundle exec jekyll serve --destination /var/tmp/jekyll &", "writes it"},
+	{"gem without a lock file", files{"Gemfile": "gem 'pg'"}, "ruby=3.4", "", "", ""},
+	{"Flask factory", files{"requirements.txt": "Flask\nredis==5\nPyMySQL", "shop/__init__.py": "from flask import Flask\ndef create_app():", "runtime.txt": "python-3.11.2"},
+		"python=3.11; uv=latest", ".venv", venv + "; uv pip install -r requirements.txt TRY FLASK_APP=shop/__init__.py FLASK_DEBUG=1 .venv/bin/python -m flask run & SERVICES mysql; redis", ""},
+	{"FastAPI in src", files{"pyproject.toml": "", "uv.lock": "", "src/shop/main.py": "from fastapi import FastAPI\napp = make()"},
+		"uv=latest", ".venv", "uv sync --frozen TRY uv run --no-project --with uvicorn python -m uvicorn --app-dir src shop.main:app --reload &", ""},
+	{"SQLite in use", files{"manage.py": "django", "requirements.txt": "psycopg", "db.sqlite3": "", "Makefile": "run:\n\tserve"},
+		"uv=latest", ".venv", venv + "; uv pip install -r requirements.txt; .venv/bin/python manage.py runserver & MIGRATE .venv/bin/python manage.py migrate --no-input", ""},
+	{"Go server", files{"go.mod": "require github.com/lib/pq v1.0.0 // indirect", "cmd/shop/main.go": "package main", "internal/web/a.go": "s.ListenAndServe()"},
+		"go=1.26", "", " TRY go run -v ./cmd/shop &", "--restart"},
+	{"Go tool", files{"go.mod": "", "main.go": "package main", "examples/a.go": "s.ListenAndServe()", "mkdocs.yml": "", "Makefile": "run:\n\tgo run ."}, "go=1.26", "", "", ""},
+	{"Makefile", files{"go.mod": "", "main.go": "package main\ns.ListenAndServe()", "Makefile": "dev:\n\tdocker run\nrun: build\n\tgo run . -v"},
+		"go=1.26", "", " TRY make run &", "--restart"},
+	{"Procfile", files{"Procfile": "web: ./start", "index.html": ""}, "uv=latest", "", " TRY uvx honcho start web &", "--restart"},
+	{"static site", files{"public/index.html": ""}, "", "", " TRY python3 -m http.server --directory public 8000 &", ""},
+	{"dev script beats a build", files{"package.json": vite, "compose.yaml": postgres + "  app: {build: .}"},
+		"node=24", "data; node_modules", npm + "; " + up + " db; npm run dev &", ""},
 	{"committed vendor", files{"composer.json": `{"require": {"php": "~8.1"}}`, "composer.lock": "", "vendor/a.php": ""},
 		"", "", "composer install --no-interaction", ""},
 	{"backing service", files{"go.mod": "", "compose.yaml": postgres, "data/.gitkeep": ""},
@@ -184,6 +209,14 @@ func TestVersions(t *testing.T) {
 		{files{"pyproject.toml": "a=" + strings.Repeat("[", maxFileSize-2)}, "uv=latest", "cannot be read"},
 		{files{"package.json": `{"packageManager": "yarn@1.0"}`}, "node=24; npm:yarn=1.22.22", ""},
 		{files{".nvmrc": "22", ".python-version": "3.12", ".ruby-version": "3.3"}, "node=22; python=3.12; ruby=3.3", ""},
+		{files{"package.json": "{}", ".github/workflows/ci.yml": "node-version: [22.x]\n"}, "node=22", ""},
+		{files{"package.json": "{}", ".github/workflows/ci.yml": "node-version: [20, 22]\n"}, "node=24", ""},
+		{files{"setup.py": "", "Dockerfile": "FROM python:3.9-slim"}, "python=3.9; uv=latest", ""},
+		{files{"setup.py": "", "runtime.txt": "python-3.6.1"}, "uv=latest", ""},
+		{files{"pom.xml": "", ".sdkmanrc": "maven=3.9\njava=17.0.2-tem"}, "java=temurin-17", ""},
+		{files{"pom.xml": "", ".java-version": "1.8"}, "java=temurin-8", ""},
+		{files{"gradlew": "", "gradle/wrapper/gradle-wrapper.properties": "gradle-7.4-bin.zip"}, "java=temurin-17", ""},
+		{files{"global.json": `{"sdk": {"version": "8.0.100"}}`}, "dotnet=8.0.100", ""},
 		{files{"go.mod": "go 1.30.2"}, "go=1.30", ""},
 		{files{".tool-versions": "nodejs 22.1.0\r\npnpm 9"}, "node=22.1.0; npm:pnpm=9", ""},
 		{files{"Gemfile": "", ".ruby-version": "ruby-3.3.1@shop"}, "ruby=3.3.1", ""},
@@ -215,7 +248,7 @@ func TestGuestOnlyOutlivesItsComposeFile(t *testing.T) {
 }
 
 func TestFound(t *testing.T) {
-	for name, want := range map[string]bool{"manage.py": true, "compose.yml": true, "web/go.mod": false, "go.mod/a": false} {
+	for name, want := range map[string]bool{"manage.py": true, "compose.yml": true, "mkdocs.yml": true, "web/go.mod": false, "go.mod/a": false} {
 		if got, err := Project(files{name: ""}.fs(), Options{}); err != nil || got.Found != want {
 			t.Errorf("%s: got %v, %v, want %v", name, got.Found, err, want)
 		}
@@ -258,7 +291,7 @@ func FuzzProject(f *testing.F) {
 			summarize(t, files{"package.json": vite, name: text}.fs(), Options{})
 		}
 		if fs.ValidPath(text) {
-			summarize(t, files{text + "/package.json": vite, text + "/.nvmrc": text, text + ".csproj": "<TargetFramework>net8.0"}.fs(), Options{})
+			summarize(t, files{text + "/package.json": vite, text + "/.nvmrc": text, text + "/main.py": "from fastapi import A\napp = 1", "Pipfile": "", text + ".csproj": "<TargetFramework>net8.0"}.fs(), Options{})
 		}
 		for _, services := range []string{"db: {image: redis, volumes: ['./%:/a'], env_file: '%'}, a: {image: '%'}", "'%': {image: redis}, a: {image: a}"} {
 			compose := "services: {" + strings.ReplaceAll(services, "%", strings.ReplaceAll(text, "'", "''")) + "}"

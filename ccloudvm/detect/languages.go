@@ -29,8 +29,10 @@ var (
 	gemfileRuby    = lazyregexp.New(`(?m)^\s*ruby[ (]+((?:["'][\d<>=~][^"'#]*["'][, ]*)+)`)
 	javaRelease    = lazyregexp.New(`(?:<(?:java\.version|maven\.compiler\.(?:release|source)|release)>|JavaVersion\.VERSION_)(\d\d)\b`)
 	javaToolchain  = lazyregexp.New(`(?:JavaLanguageVersion\.of|jvmToolchain)\((\d\d?)\)`)
+	javaManaged    = lazyregexp.New(`(?m)^(?:java=|[a-z]+(?:64)?-)?(?:1\.)?(\d\d?)\b`)
+	gradleWrapper  = lazyregexp.New(`gradle-(\d{1,2}\.\d{1,2})`)
 	dotnetTarget   = lazyregexp.New(`<TargetFrameworks?>net(\d+)\.`)
-	dotnetSDK      = lazyregexp.New(`"version"\s*:\s*"(\d+)\.`)
+	dotnetSDK      = lazyregexp.New(`"version"\s*:\s*"(\d+\.\d+\.\d+)"`)
 	mixElixir      = lazyregexp.New(`\belixir: "([~>=\d. ]+)"`)
 )
 
@@ -45,16 +47,26 @@ func (d *detector) nativeLibraries(dir string, files ...string) {
 	}
 }
 
+// writesLock reports whether a lock file is missing, and notes that the commands will create it.
+func (d *detector) writesLock(dir, name string) bool {
+	missing := d.first(dir, name) == ""
+	if missing {
+		d.note("%s is missing, so `up` writes it into your checkout.", path.Join(dir, name))
+	}
+	return missing
+}
+
 func (d *detector) golang(dir string) {
 	d.need("go")
 	file := d.first(dir, "go.work", "go.mod")
-	d.parse(file, func(text string) error {
+	problem := d.parse(file, func(text string) error {
 		module, err := modfile.ParseLax(path.Base(file), []byte(text), nil)
 		if err == nil && module.Go != nil { // Go itself fetches a newer toolchain if it needs one
 			d.require("go", ">="+versionNumber.FindString(module.Go.Version), file)
 		}
 		return err
 	})
+	d.serve("go", dir, "", problem)
 }
 
 func (d *detector) rust(dir string) {
@@ -62,23 +74,36 @@ func (d *detector) rust(dir string) {
 		return
 	}
 	file := cmp.Or(d.first(dir, "rust-toolchain", "rust-toolchain.toml"), d.first(".", "rust-toolchain", "rust-toolchain.toml"))
-	var config struct{ Toolchain struct{ Channel string } }
+	var config struct {
+		Toolchain struct {
+			Channel string
+			Targets []string
+		}
+	}
 	if path.Ext(file) == ".toml" || strings.Contains(d.text(".", file), "[toolchain]") {
 		d.parse(file, asTOML(&config))
 	} else {
 		d.versionFiles("rust", dir, "rust-toolchain")
 	}
 	d.require("rust", config.Toolchain.Channel, file)
+	for _, target := range config.Toolchain.Targets { // mise makes rustup ignore the file
+		if plainPath.MatchString(target) {
+			d.add(installing, dir, "rustup target add "+target, "")
+		}
+	}
 
 	file = path.Join(dir, "Cargo.toml")
 	var manifest struct{ Package, Workspace any }
-	d.parse(file, asTOML(&manifest))
+	problem := d.parse(file, asTOML(&manifest))
 	if oldest := cmp.Or(shortForm(manifest.Package, "rust-version"), shortForm(field(manifest.Workspace, "package"), "rust-version")); oldest != "" {
 		d.require("rust", ">="+oldest, file)
 	}
 	d.nativeLibraries(dir, "Cargo.lock")
 	if target := path.Join(dir, "target"); d.isEmpty(target) || d.first(target, "CACHEDIR.TAG", ".rustc_info.json") != "" {
 		d.keepInGuest(target)
+	}
+	if d.serve("rust", dir, "", problem) {
+		d.writesLock(dir, "Cargo.lock")
 	}
 }
 
@@ -88,15 +113,14 @@ func (d *detector) ruby(dir string) {
 	d.require("ruby", strings.Trim(versions, ", "), path.Join(dir, "Gemfile"))
 	d.addPackages("libffi-dev", "libyaml-dev", "zlib1g-dev")
 	d.nativeLibraries(dir, "Gemfile", "Gemfile.lock")
-	var problem string
-	if d.first(dir, "Gemfile.lock") == "" {
-		problem = "needs Gemfile.lock, which `bundle install` creates"
+	install := "BUNDLE_FROZEN=true bundle install"
+	if serves := d.serve("ruby", dir, "", ""); serves && d.writesLock(dir, "Gemfile.lock") {
+		install = "bundle install"
+	} else if d.first(dir, "Gemfile.lock") == "" {
+		d.add(installing, dir, "bundle install", "would write Gemfile.lock")
+		return
 	}
-	d.add(installing, dir, "BUNDLE_FROZEN=true bundle install", problem)
-	if d.first(dir, "config/application.rb") != "" {
-		d.add(preparing, dir, "bundle exec rails db:prepare", "changes the configured database")
-		d.add(serving, dir, "bundle exec rails server &", problem)
-	}
+	d.add(installing, dir, install, "")
 }
 
 func (d *detector) php(dir string) {
@@ -106,7 +130,8 @@ func (d *detector) php(dir string) {
 	file := path.Join(dir, "composer.json")
 	var manifest struct{ Require map[string]string }
 	problem := d.parse(file, asJSON(&manifest))
-	d.addPackages("composer", "php-cli", "php-curl", "php-intl", "php-mbstring", "php-sqlite3", "php-xml", "php-zip")
+	d.addPackages("composer")
+	d.addPackages(phpModules...)
 	d.nativeLibraries(dir, "composer.json")
 	var lock struct {
 		Packages []struct{ Require map[string]string }
@@ -118,22 +143,19 @@ func (d *detector) php(dir string) {
 		}
 	}
 	versions := parseRange(strings.ReplaceAll(manifest.Require["php"], "~", "~>")) // Composer's ~ is Bundler's ~>
-	switch {
-	case !requirement{versions: versions}.accepts(debianPHP):
+	if !(requirement{versions: versions}).accepts(debianPHP) {
 		d.note("%s asks for PHP %s, but Debian has %s; add php to `tools` in ccloudvm.yaml.", file, manifest.Require["php"], debianPHP)
 		problem = "needs another PHP"
-	case d.first(dir, "composer.lock") == "":
-		problem = cmp.Or(problem, "needs composer.lock, which `composer install` creates")
 	}
 	if vendor := path.Join(dir, "vendor"); d.isEmpty(vendor) || slices.Contains(d.options.GuestOnly, vendor) {
 		d.keepInGuest(vendor)
 	}
-	d.add(installing, dir, "composer install --no-interaction", problem)
-	if d.first(dir, "artisan") != "" {
-		d.add(serving, dir, "php artisan serve &", problem)
-	} else if d.first(dir, "public/index.php") != "" {
-		d.add(serving, dir, "php -S localhost:8000 -t public &", problem)
+	if serves := d.serve("php", dir, "", problem) || d.first(dir, "index.php") != ""; serves && problem == "" {
+		d.writesLock(dir, "composer.lock")
+	} else if d.first(dir, "composer.lock") == "" {
+		problem = cmp.Or(problem, "would write composer.lock")
 	}
+	d.add(installing, dir, "composer install --no-interaction", problem)
 }
 
 func (d *detector) java(dir string) {
@@ -145,29 +167,38 @@ func (d *detector) java(dir string) {
 	text := d.text(".", file)
 	// A Gradle toolchain needs exactly its release. Otherwise, a newer JDK works too.
 	oldest, _ := strconv.Atoi(submatch(javaRelease, text))
-	switch release := cmp.Or(submatch(javaToolchain, text), strconv.Itoa(max(21, oldest))); {
+	switch release := cmp.Or(submatch(javaToolchain, text), d.javaRelease(dir), strconv.Itoa(max(21, oldest))); {
 	case slices.ContainsFunc(d.requirements, func(r requirement) bool { return r.tool == "java" }):
 	case release == "21" || release == "25":
 		d.addPackages("openjdk-" + release + "-jdk-headless")
 	default:
 		d.require("java", "temurin-"+release, file)
 	}
-	var start string
 	switch {
-	case d.first(dir, "mvnw") != "":
-		start = "sh mvnw spring-boot:run &"
-	case d.first(dir, "gradlew") != "":
-		start = "sh gradlew bootRun &"
+	case d.first(dir, "mvnw", "gradlew") != "":
 	case path.Base(file) == "pom.xml":
 		d.addPackages("maven")
-		start = "mvn spring-boot:run &"
 	default:
 		d.comment("%s has no Gradle wrapper; add gradle to `tools`.", file)
-		return
 	}
-	if strings.Contains(text, "org.springframework.boot") && d.isDir(path.Join(dir, "src/main")) {
-		d.add(serving, dir, start, "")
+	if d.isDir(path.Join(dir, "src/main")) {
+		d.serve("java", dir, "", "")
 	}
+}
+
+// javaRelease returns the release that a version manager's file names, or else the newest on which
+// an old Gradle wrapper runs, or "".
+func (d *detector) javaRelease(dir string) string {
+	if release := submatch(javaManaged, d.text(dir, ".java-version")+"\n"+d.text(dir, ".sdkmanrc")); release != "" {
+		return release
+	}
+	gradle := submatch(gradleWrapper, d.text(dir, "gradle/wrapper/gradle-wrapper.properties"))
+	for _, r := range [][2]string{{"<5", "8"}, {"<7.3", "11"}, {"<8.5", "17"}} {
+		if gradle != "" && (requirement{versions: parseRange(r[0])}).accepts(gradle) {
+			return r[1]
+		}
+	}
+	return ""
 }
 
 func (d *detector) dotnet(dir string) {
@@ -185,11 +216,10 @@ func (d *detector) elixir(dir string) {
 	d.need("erlang")
 	d.addPackages("autoconf", "libncurses-dev") // on Debian, mise compiles Erlang
 	d.require("elixir", submatch(mixElixir, d.text(dir, "mix.exs")), path.Join(dir, "mix.exs"))
-	if d.first(dir, "mix.lock") == "" {
-		return
-	}
-	d.add(installing, dir, "mix local.hex --force --if-missing && mix deps.get --check-locked", "")
-	if strings.Contains(d.text(dir, "config/dev.exs"), ".Endpoint") {
-		d.add(serving, dir, "mix phx.server &", "")
+	install := "mix local.hex --force --if-missing && mix deps.get"
+	if serves := d.serve("elixir", dir, "", ""); d.first(dir, "mix.lock") != "" {
+		d.add(installing, dir, install+" --check-locked", "")
+	} else if serves && d.writesLock(dir, "mix.lock") {
+		d.add(installing, dir, install, "")
 	}
 }

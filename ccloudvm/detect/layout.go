@@ -10,6 +10,9 @@ import (
 
 const maxDirectories = 500
 
+// sideProject is a reason to leave a command out.
+const sideProject = "may not be part of the application"
+
 // What the name of a directory says about its contents.
 var (
 	auxiliaryDir = lazyregexp.New(`(?i)^[._]|(^|[-_.])(examples?|samples?|demos?|fixtures?|docs?|documentation|` +
@@ -50,7 +53,7 @@ func (d *detector) leaveOutSideProjects() {
 			d.members[path.Join(dir, "package.json")] && path.Dir(dir) == "."
 	}
 	if slices.ContainsFunc(d.projects, isMain) {
-		d.leaveOut("may not be part of the application", func(c command) bool { return !isMain(c.dir) })
+		d.leaveOut(sideProject, func(c command) bool { return !isMain(c.dir) })
 	}
 }
 

@@ -40,7 +40,6 @@ var (
 	lockReaders   = map[string]string{"pnpm 5": "7", "pnpm 6": "8", "yarn 4": "2", "yarn 5": "3", "yarn 6": "3"}
 	runsBuild     = lazyregexp.New(`\b(build|dist)/`)
 	webScript     = lazyregexp.New(`\b(vite|next|nuxt|astro|remix) dev\b|^vite($| -)`)
-	nodeImage     = lazyregexp.New(`(?m)^FROM (?:--\S+ )?node:(\d\d)\b`)
 	desktopScript = lazyregexp.New(`\b(electron|tauri|expo|react-native)\b`)
 )
 
@@ -57,7 +56,7 @@ func (d *detector) node(dir string) {
 		return // it only sets the directory's module type
 	}
 	d.nodeVersion(dir, manifest)
-	manager := d.nodeInstall(dir, manifest, &problem)
+	manager := d.nodeInstall(dir, manifest, problem)
 	d.keepInGuest(path.Join(dir, "node_modules"))
 
 	members := d.nodeWorkspace(dir, manifest)
@@ -80,15 +79,6 @@ func (d *detector) node(dir string) {
 	}
 }
 
-// nodeFromDockerfile takes Node's version from the repository's image if nothing else gives one.
-func (d *detector) nodeFromDockerfile() {
-	others := slices.DeleteFunc(slices.Clone(d.requirements), func(r requirement) bool { return r.tool != "node" })
-	if len(others) > 0 && !slices.ContainsFunc(others, func(r requirement) bool { return r.text != "" }) {
-		file := d.first(".", "Dockerfile", "docker/Dockerfile")
-		d.require("node", submatch(nodeImage, d.text(".", file)), file)
-	}
-}
-
 func (d *detector) nodeVersion(dir string, manifest packageJSON) {
 	file := path.Join(dir, "package.json")
 	d.versionFiles("node", dir, ".nvmrc", ".node-version")
@@ -101,9 +91,8 @@ func (d *detector) nodeVersion(dir string, manifest packageJSON) {
 	d.require("node", manifest.Engines["node"], file)
 }
 
-// nodeInstall adds the package manager and its command, and returns the manager's name. It sets
-// problem if the command cannot work.
-func (d *detector) nodeInstall(dir string, manifest packageJSON, problem *string) string {
+// nodeInstall adds the package manager and its command, and returns the manager's name.
+func (d *detector) nodeInstall(dir string, manifest packageJSON, problem string) string {
 	file := path.Join(dir, "package.json")
 	name, version, _ := strings.Cut(manifest.PackageManager, "@")
 	if declared := items(manifest.DevEngines.PackageManager); name == "" && len(declared) > 0 {
@@ -141,11 +130,11 @@ func (d *detector) nodeInstall(dir string, manifest packageJSON, problem *string
 	}
 	if m.name == "yarn" && (format != "" || version != "" && !isClassicYarn(versionNumber.FindString(version))) {
 		d.require("yarn", ">=2", cmp.Or(lock, file))
-		if flags = "--immutable"; lock == "" {
-			*problem = "needs yarn.lock, which `yarn install` creates"
+		if flags = "--immutable"; d.writesLock(dir, "yarn.lock") {
+			flags = "--no-immutable"
 		}
 	}
-	d.add(installing, dir, m.name+" install "+flags, *problem)
+	d.add(installing, dir, m.name+" install "+flags, problem)
 	return m.name
 }
 

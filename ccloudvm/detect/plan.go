@@ -20,6 +20,8 @@ type plan struct {
 	requirements []requirement
 	packages     []string
 	guestOnly    []string
+	services     []string
+	envSamples   []string
 	commands     []command
 	devContainer string
 	comments     []string
@@ -33,6 +35,7 @@ type phase int
 const (
 	installing phase = iota
 	preparing
+	migrating
 	serving
 )
 
@@ -41,10 +44,20 @@ type command struct {
 	dir     string
 	text    string
 	leftOut string // why the command is only a comment, or ""
+	guess   bool   // its failure is only a warning
+	restart bool   // it is a server that does not notice edits
+}
+
+// line returns the command as it runs in the top directory.
+func (c command) line() string {
+	if c.dir == "." {
+		return c.text
+	}
+	return "cd " + shellWord(c.dir) + " && " + c.text
 }
 
 func (p *plan) add(when phase, dir, text, leftOut string) {
-	p.commands = appendNew(p.commands, command{when, dir, text, leftOut})
+	p.commands = appendNew(p.commands, command{phase: when, dir: dir, text: text, leftOut: leftOut})
 }
 
 // leaveOut turns the matching commands into comments.
@@ -81,13 +94,16 @@ func (p *plan) block(format string, args ...any) {
 
 func (p *plan) render() (string, error) {
 	type line struct{ Text, LeftOut string }
-	var up []line
+	lists := map[string][]line{}
 	slices.SortStableFunc(p.commands, func(a, b command) int { return cmp.Compare(a.phase, b.phase) })
 	for _, c := range p.commands {
-		if c.dir != "." {
-			c.text = "cd " + shellWord(c.dir) + " && " + c.text
+		key := "up"
+		if c.phase == migrating {
+			key = "migrate"
+		} else if c.guess {
+			key = "try"
 		}
-		up = append(up, line{c.text, sanitize(c.leftOut)})
+		lists[key] = append(lists[key], line{c.line(), sanitize(c.leftOut)})
 	}
 	tools := p.tools() // may add comments
 	var comments []string
@@ -100,7 +116,11 @@ func (p *plan) render() (string, error) {
 		"Packages":     yamlNames(p.packages...),
 		"GuestOnly":    yamlNames(p.guestOnly...),
 		"DevContainer": yamlNames(p.devContainer),
-		"Up":           up,
+		"Services":     yamlNames(p.services...),
+		"EnvSamples":   yamlNames(p.envSamples...),
+		"Up":           lists["up"],
+		"Try":          lists["try"],
+		"Migrate":      lists["migrate"],
 		"HasServer":    slices.ContainsFunc(p.commands, func(c command) bool { return c.phase == serving }),
 		"Comments":     comments,
 	})
@@ -122,6 +142,9 @@ func (p *plan) egressSets() []string {
 			more = []string{"@github"}
 		}
 		sets = appendNew(sets, more...)
+	}
+	if slices.ContainsFunc(p.packages, func(name string) bool { return strings.HasPrefix(name, "openjdk-") }) {
+		sets = appendNew(sets, setsOfTools["java"]...)
 	}
 	if slices.Contains(p.packages, "docker.io") {
 		sets = append(sets, "@docker")

@@ -60,11 +60,10 @@ func (d *detector) python(dir string) {
 		}
 		d.add(installing, dir, cmp.Or(install, "uv pip install django"), problem)
 		d.keepInGuest(path.Join(dir, venv))
+	} else {
+		return
 	}
-	if isDjango {
-		d.add(preparing, dir, venv+"/bin/python manage.py migrate", "changes the configured database")
-		d.add(serving, dir, venv+"/bin/python manage.py runserver &", problem)
-	}
+	d.serve("python", dir, venv, problem)
 }
 
 // pythonInstall returns the command that installs the declared dependencies in .venv, or "".

@@ -4,28 +4,41 @@ import (
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-var (
-	essentialVariable = lazyregexp.New(`(?m)^(DATABASE_URL|APP_KEY|\w*SECRET(_KEY)?)=`)
-	// databaseServer matches the configuration of Rails and Phoenix applications that need one.
-	databaseServer = lazyregexp.New(`adapter: .*(postg|mysql|trilogy)|\{:(postgrex|myxql),`)
-)
+const dependencyFiles = "package.json requirements.txt requirements/*.txt pyproject.toml Pipfile Gemfile go.mod mix.exs pom.xml prisma/schema.prisma"
 
-// checkSettings notes what the servers outside Compose probably lack.
-func (d *detector) checkSettings() {
-	for _, c := range d.commands {
-		if c.leftOut != "" || !strings.HasSuffix(c.text, "&") {
+// drivers recognise the services that an application uses. Only its first SQL database counts.
+var drivers = []struct {
+	service string
+	sign    sign
+}{
+	{"postgres", sign{dependencyFiles, has(`\b(psycopg2?|asyncpg|postgrex|org\.postgresql)\b|["'](pg|postgres)["']|= "postgresql"|(?m:(jackc/pgx|lib/pq)\S* \S+\s*$)`)}},
+	{"mysql", sign{dependencyFiles, has(`(?i)\b(mysqlclient|pymysql|myxql)\b|["'](mysql2?|trilogy)["']|(?m:go-sql-driver/mysql \S+\s*$)`)}},
+	{"redis", sign{dependencyFiles, has(`(?m)^(django-)?redis\b|^[^#\n]*["']((io|django-)?redis|sidekiq)["'\[<=>~]|go-redis\S* \S+\s*$`)}},
+}
+
+// provide gives the servers outside Compose their databases and sample variables.
+func (d *detector) provide() {
+	composes := slices.Contains(d.packages, "docker.io")
+	if composes {
+		d.leaveOut("may need Compose's database, which a migration cannot reach", func(c command) bool { return c.phase == migrating })
+	}
+	for _, c := range d.servers() {
+		if !strings.HasSuffix(c.text, "&") {
 			continue
 		}
-		env := path.Join(c.dir, ".env")
-		if sample := d.sampleOf(env); d.first(c.dir, ".env", ".env.local") == "" && essentialVariable.MatchString(d.text(".", sample)) {
-			d.note("The application may need %s, which is missing; run `cp %s %s`, and check its values.", env, shellWord(sample), shellWord(env))
+		for _, dir := range appendNew([]string{c.dir}, ".") {
+			if sample := d.sampleOf(path.Join(dir, ".env")); safeName.MatchString(sample) {
+				d.envSamples = appendNew(d.envSamples, sample)
+			}
 		}
-		if databaseServer.MatchString(d.text(c.dir, "config/database.yml")+d.text(c.dir, "mix.exs")) && !slices.Contains(d.packages, "docker.io") {
-			d.note("The application needs a database server, and the VM has none; add one to `packages` in ccloudvm.yaml.")
+		for _, driver := range drivers {
+			// DATABASE_URL could take an application away from the data in its SQLite file.
+			hasSQL := slices.Contains(d.services, "postgres") || d.first(c.dir, "db.sqlite3") != ""
+			if !composes && (driver.service == "redis" || !hasSQL) && d.find(c.dir, driver.sign) != "" {
+				d.services = appendNew(d.services, driver.service)
+			}
 		}
 	}
 }

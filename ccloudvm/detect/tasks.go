@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // miseFiles are in mise's order of precedence.
@@ -60,14 +62,41 @@ func (d *detector) devScript(hasDevTask bool) {
 	default:
 		return
 	}
-	var problem string
+	d.commands = slices.DeleteFunc(d.commands, func(c command) bool { return c.phase == serving })
+	d.add(serving, ".", start+" &", d.installProblem())
+}
+
+// installProblem returns why an install in the top directory is left out, or "".
+func (d *detector) installProblem() (problem string) {
 	for _, c := range d.commands {
 		if c.phase == installing && c.dir == "." {
 			problem = cmp.Or(problem, c.leftOut)
 		}
 	}
-	d.commands = slices.DeleteFunc(d.commands, func(c command) bool { return c.phase == serving })
-	d.add(serving, ".", start+" &", problem)
+	return problem
+}
+
+var (
+	makeRule = lazyregexp.New(`(?m)^(dev|run|serve):[^=\n]*((?:\n\t.*)+)`)
+	// A recipe may also install, deploy or run a command-line tool.
+	recipeServes = lazyregexp.New(`\b(serve|runserver|uvicorn|http\.server|hugo server|php -S|flask .*run)\b`)
+	recipeRuns   = lazyregexp.New(`\b(go run|cargo (run|watch)|air)\b`)
+	recipeLeaves = lazyregexp.New(`\b(docker|podman|kubectl|ssh|rm)\b`)
+)
+
+// makeTarget prefers a Makefile's target that starts a server to a guess, or to no server.
+func (d *detector) makeTarget() {
+	servers := d.servers()
+	if len(servers) > 1 || len(servers) == 1 && (!servers[0].guess || servers[0].dir != ".") {
+		return
+	}
+	for _, rule := range makeRule.FindAllStringSubmatch(d.text(".", "Makefile"), 3) {
+		if recipe := rule[2]; !recipeLeaves.MatchString(recipe) && (recipeServes.MatchString(recipe) && len(d.projects) > 0 || len(servers) == 1 && recipeRuns.MatchString(recipe)) {
+			c := command{phase: serving, dir: ".", text: "make " + rule[1] + " &", leftOut: d.installProblem(), guess: true, restart: len(servers) == 1 && servers[0].restart}
+			d.commands = append(slices.DeleteFunc(d.commands, func(c command) bool { return slices.Contains(servers, c) }), c)
+			return
+		}
+	}
 }
 
 func (d *detector) isExecutable(name string) bool {

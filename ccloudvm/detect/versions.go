@@ -34,7 +34,7 @@ var releases = map[string][]string{
 	"ruby":          {"3.4", "4.0", "3.3", "3.2"},
 	"java":          {"21"},
 	"dotnet":        {"10"},
-	"erlang":        {"27"},
+	"erlang":        {"28"}, // for which mise's builds of Elixir are made
 	"elixir":        {"1.18", "1.19"},
 	devContainerCLI: {"0.93.0"},
 }
@@ -207,4 +207,31 @@ func (p *plan) tools() (tools []tool) {
 	}
 	slices.SortFunc(tools, func(a, b tool) int { return strings.Compare(a.Name, b.Name) })
 	return tools
+}
+
+// hints are files that say which version of a language the project is built or tested with.
+var hints = []struct{ tool, files, pattern string }{
+	{"python", "runtime.txt", `^python-(3\.\d+)`},
+	{"python", "Dockerfile docker/Dockerfile", `(?m)^FROM (?:--\S+ )?python:(3\.\d+)`},
+	{"node", "Dockerfile docker/Dockerfile", `(?m)^FROM (?:--\S+ )?node:(\d\d)\b`},
+	{"ruby", "Dockerfile docker/Dockerfile", `(?m)^FROM (?:--\S+ )?ruby:(\d\.\d)`},
+	{"python", ".github/workflows/*", `python-version: *\[?["']?(3\.\d+)["']?]?\s*\n`},
+	{"node", ".github/workflows/*", `node-version: *\[?["']?([2-9]\d)(?:\.x)?["']?]?\s*\n`},
+	{"ruby", ".github/workflows/*", `ruby-version: *\[?["']?(\d\.\d)[\d.]*["']?]?\s*\n`},
+}
+
+// versionsFromHints pins the languages for which no manifest or version file gives a version.
+func (d *detector) versionsFromHints() {
+	for _, h := range hints {
+		others := slices.DeleteFunc(slices.Clone(d.requirements), func(r requirement) bool { return r.tool != h.tool })
+		if len(others) == 0 || slices.ContainsFunc(others, func(r requirement) bool { return r.text != "" }) {
+			continue
+		}
+		pattern := lazyregexp.New(h.pattern)
+		file := d.find(".", sign{h.files, pattern})
+		// Builds of Python before 3.8 are no longer published.
+		if version := submatch(pattern, d.text(".", file)); h.tool != "python" || (requirement{versions: parseRange(">=3.8")}).accepts(version) {
+			d.require(h.tool, version, file)
+		}
+	}
 }

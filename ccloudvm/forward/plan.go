@@ -22,6 +22,7 @@ type Config struct {
 	Address   netip.Addr     // the instance's own address on the host
 	Static    []qemu.Forward // each with its Protocol set
 	Auto      bool
+	Private   []uint16 // guest ports that get no automatic forward
 	Localhost Localhost
 	// Restricted is set if QEMU drops the guest's UDP, and gives it no route to other computers.
 	// Static forwards are then relayed too.
@@ -135,7 +136,7 @@ func planAuto(c Config, guest listeners) (routes []route) {
 	})
 	for _, p := range ports {
 		target, ok := guest.target(p)
-		if !ok || slices.Contains(systemPorts, p) {
+		if !ok || slices.Contains(systemPorts, p) || slices.Contains(c.Private, p.number) {
 			continue
 		}
 		f := qemu.Forward{Protocol: p.protocol, Host: netip.AddrPortFrom(c.Address, p.number), Guest: p.number}

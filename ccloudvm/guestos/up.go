@@ -18,6 +18,8 @@ type UpCommand struct {
 	Text     string `json:"text"`
 	Server   string `json:"server"`   // identifies a command that keeps running; empty for others
 	Composes bool   `json:"composes"` // it starts containers, and returns before they are ready
+	Optional bool   `json:"optional"` // its failure is not that of up
+	Migrates bool   `json:"migrates"` // it is confined to the guest's own databases
 }
 
 // Up describes a run of a project's commands.
@@ -42,7 +44,7 @@ type UpReport struct {
 	Status    int    // its exit status
 	Container string // the container that has failed, and how
 	Ports     []int  // on which the new servers and containers listen
-	Ended     []int  // the servers that have exited with status 0
+	Ended     []int  // the servers that have exited with status 0, and the optional commands that failed
 	Silent    []int  // the servers that do not listen
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -48,7 +49,7 @@ func newVM(i ccloudvm.Instance, m machine, booted bool) VM {
 	if vm.DevContainer {
 		vm.commands = []command{{text: guest.Quote(guestos.DevContainerProgram, "up", m.DevContainer)}}
 	}
-	vm.commands = append(vm.commands, parseCommands(m.Up)...)
+	vm.commands = append(vm.commands, projectCommands(m.Project)...)
 	// With tools, a command without & usually installs dependencies, and is not worth a wait.
 	vm.Starting = vm.DevContainer || booted && len(m.Up) > 0 && vm.Tools == nil
 	return vm
@@ -82,6 +83,24 @@ func (vm VM) composes() bool { return slices.ContainsFunc(vm.commands, command.c
 type command struct {
 	text   string // without a final &
 	server string // identifies a command that ends with &; an edit changes it
+	// optional is set if a failure is only a warning. A migration is also confined.
+	optional, migrates bool
+}
+
+// projectCommands returns the commands of up, try and migrate, in the order in which they run.
+func projectCommands(p workload.Project) []command {
+	commands := parseCommands(slices.Concat(p.Up, p.Try))
+	for i := len(p.Up); i < len(commands); i++ {
+		commands[i].optional = true
+	}
+	at := slices.IndexFunc(commands, func(c command) bool { return c.server != "" })
+	if at < 0 {
+		at = len(commands)
+	}
+	for i, line := range p.Migrate {
+		commands = slices.Insert(commands, at+i, command{text: strings.TrimSpace(line), optional: true, migrates: true})
+	}
+	return commands
 }
 
 var composeUp = lazyregexp.New(`\bdocker[ -]compose\b.* up\b`)
@@ -148,9 +167,9 @@ func Logs(follow bool) (guest.Command, error) {
 
 // call runs an operation on the VM's commands in the guest.
 func (vm *VM) call(ctx context.Context, operation func(*guestos.Guest, context.Context, guestos.Up) (guestos.UpReport, error), o Options, up guestos.Up) error {
-	up.VM, up.Dir, up.Env, up.Stderr = vm.Name, vm.dir, o.Env, o.Stderr
+	up.VM, up.Dir, up.Env, up.Stderr = vm.Name, vm.dir, o.Env, terminal.Plain(o.Stderr)
 	for _, c := range vm.commands {
-		up.Commands = append(up.Commands, guestos.UpCommand{Text: c.text, Server: c.server, Composes: c.composes()})
+		up.Commands = append(up.Commands, guestos.UpCommand{Text: c.text, Server: c.server, Composes: c.composes(), Optional: c.optional, Migrates: c.migrates})
 	}
 	ctx, cancel := limited(ctx, "project.up")
 	defer cancel()
@@ -177,10 +196,17 @@ func (vm *VM) act(report guestos.UpReport, o Options) error {
 		if slices.Contains(report.Silent, i) {
 			o.Say("%q is running, but no port of it was seen yet.", c.text)
 		}
-		if slices.Contains(report.Ended, i) {
+		switch {
+		case !slices.Contains(report.Ended, i):
+			continue
+		case c.migrates:
+			o.Say("warning: the migration %q has failed; it may change only the VM's services and new SQLite files. For another database, run it with `ccloudvm run`.", c.text)
+		case c.optional:
+			o.Say("warning: %q was only a guess, and did not work; see its output above.", c.text)
+		default:
 			o.Say("warning: %q has ended with status 0; see `ccloudvm logs --servers %s`.", c.text, vm.Name)
-			vm.commands[i].server = "" // Check need not repeat this
 		}
+		vm.commands[i].server = "" // Check need not repeat this
 	}
 	switch i := report.Failed; {
 	case report.Unbound:

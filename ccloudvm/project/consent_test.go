@@ -80,7 +80,7 @@ func TestNothingOfTheHostIsReachedIndirectly(t *testing.T) {
 		t.Errorf("the file sees %s; it may download: %t", w.Spec.Workload, w.MayDownload())
 	}
 	f.says(w.Spec.VM.Mounts, "[{path-project  ~/my app  false false}]")
-	f.says(machines[0].link.Binds, "[{~/my app/sub /sub false}]")
+	f.says(machines[0].link.Binds, "[{~/my app/sub /sub false false}]")
 
 	f.write(File, "version: 1\n")
 	f.m.Caller.WorkDir = f.home + "/outside"

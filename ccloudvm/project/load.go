@@ -62,11 +62,13 @@ func (p *Project) load(ctx context.Context, ask func([]string) error) ([]machine
 		m.Machine = l
 		m.link = state.Project{Dir: p.Dir, DirID: p.id, GuestDir: p.Dir, Machine: l.Name, Config: l.Workload.ConfigDigest()}
 		m.link.Detected, m.link.DevContainer, m.link.HostShare = detected, l.DevContainer, ws.HostShare
+		m.link.Variables, m.link.ServicePorts = len(l.Services)+len(l.EnvSamples) > 0, l.ServicePorts()
 		if l.Localhost != nil && *l.Localhost {
 			m.link.Localhost = forward.Localhost{}
 		}
 		if r := p.vm(l.Name); r != nil {
 			m.link.GuestDir = r.Project.GuestDir
+			m.link.ServicePorts = slices.Concat(r.Project.ServicePorts, except(m.link.ServicePorts, r.Project.ServicePorts))
 		} else if r := p.created(); r != nil {
 			mount, _ := checkoutMount(r.Spec.VM.Mounts)
 			m.link.GuestDir = mount.InGuest()

@@ -10,8 +10,8 @@ import (
 )
 
 // Throwaway creates the VM of o.Request from the project's file, and runs the commands of `up` in
-// it, except for servers. The project's own VMs stay as they are. A project with several machines
-// needs the name of one.
+// it, except for servers and migrations. The project's own VMs stay as they are. A project with
+// several machines needs the name of one.
 func (p *Project) Throwaway(ctx context.Context, name string, o Options) (err error) {
 	if err := checkPlace(p.m, p.Dir); err != nil {
 		return err
@@ -65,9 +65,9 @@ func (p *Project) Throwaway(ctx context.Context, name string, o Options) (err er
 		return err
 	}
 	made := newVM(i, m, true)
-	made.commands = slices.DeleteFunc(made.commands, func(c command) bool { return c.server != "" })
+	made.commands = slices.DeleteFunc(made.commands, func(c command) bool { return c.server != "" || c.optional })
 	made.throwaway, made.install = true, o.Request.Install
-	if len(made.commands) == 0 {
+	if len(made.commands) == 0 && !m.link.Variables {
 		return nil
 	}
 	return p.withDiskAdvice(ctx, r.Name, p.runCommands(ctx, &made, m, nil, o))

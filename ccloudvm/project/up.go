@@ -191,6 +191,9 @@ func (p *Project) runCommands(ctx context.Context, vm *VM, m machine, hosts []st
 			return ccloudvm.GuestError(err, "cannot write /etc/hosts in %s: %v", vm.Name, err)
 		}
 	}
+	if err := p.provide(ctx, vm.Name, m, o); err != nil {
+		return err
+	}
 	if isNew := p.vm(m.Name) == nil; isNew && len(vm.commands) == 0 {
 		return nil // nothing to run, to stop or to repair
 	}

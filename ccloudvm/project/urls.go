@@ -179,23 +179,28 @@ func probe(ctx context.Context, list []Endpoint, limit time.Duration) {
 	defer cancel()
 	// Development servers sign their own certificates, and the request carries nothing private.
 	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
-	try := func(e *Endpoint, scheme string) {
+	try := func(e *Endpoint, scheme, host string) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodHead, scheme+netip.AddrPortFrom(e.Address, uint16(e.Host)).String(), nil)
 		if err != nil {
 			return
 		}
-		req.Host = e.At
+		req.Host = host
 		if resp, err := transport.RoundTrip(req); err == nil {
 			resp.Body.Close()
-			e.URL, e.Code = scheme+e.At, resp.StatusCode
+			e.URL, e.Code = scheme+host, resp.StatusCode
 		}
 	}
 	var group sync.WaitGroup
 	for i := range list {
 		if e := &list[i]; e.Active {
 			group.Go(func() {
-				if try(e, "http://"); e.URL == "" || e.Code == http.StatusBadRequest {
-					try(e, "https://")
+				if try(e, "http://", e.At); e.URL == "" || e.Code == http.StatusBadRequest {
+					try(e, "https://", e.At)
+				}
+				if other := *e; e.Code == http.StatusBadRequest && e.OnLocalhost() { // as with Django's ALLOWED_HOSTS
+					if try(&other, "http://", netip.AddrPortFrom(e.Address, uint16(e.Host)).String()); other.Code != e.Code {
+						*e = other
+					}
 				}
 			})
 		}

@@ -31,6 +31,11 @@ type Project struct {
 	Localhost forward.Localhost `json:"localhost,omitzero"`
 	// DevContainer is the project's devcontainer.json that run and connect enter.
 	DevContainer string `json:"devcontainer,omitempty"`
+	// ServicePorts are the ports of the file's services, now or earlier. These ask for no password,
+	// so they are not forwarded automatically.
+	ServicePorts []uint16 `json:"service_ports,omitempty"`
+	// Variables is set if the file gives the guest variables, from services or samples.
+	Variables bool `json:"variables,omitempty"`
 	// Detected is the digest of the file that up last derived for a directory without one.
 	Detected string `json:"detected,omitempty"`
 	// HostShare keeps the default size from changing with the host's load.

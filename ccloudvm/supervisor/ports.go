@@ -20,6 +20,7 @@ func (s *supervisor) newForwarder(monitor *qemu.Monitor) (*forward.Forwarder, er
 		err := state.ReadJSON(s.layout.File(s.record.Name, state.RecordFile), &r)
 		return forward.Config{
 			Localhost:  cmp.Or(r.Project, &state.Project{}).Localhost,
+			Private:    cmp.Or(r.Project, &state.Project{}).ServicePorts,
 			Name:       s.record.Name,
 			Address:    r.Address,
 			Static:     state.Forwards(r.Address, r.Spec.VM.Ports),

@@ -23,6 +23,15 @@ type Project struct {
 	// `sh -e` commands that run at every `ccloudvm up`, as your user, in the project's directory;
 	// one that ends with `&` is a server
 	Up []string `json:"up"`
+	// commands like those of `up` that run after them; a failure is only a warning
+	Try []string `json:"try"`
+	// commands that run before the first server. They reach only `services`, and cannot change
+	// existing SQLite files; a failure is only a warning
+	Migrate []string `json:"migrate"`
+	// Debian's servers that run on the guest's localhost: `postgres`, `mysql` or `redis`
+	Services []string `json:"services"`
+	// files such as .env.example, whose variables all commands get while no .env is beside them
+	EnvSamples []string `json:"env_samples"`
 	// also forwards the servers' ports from the host's localhost
 	Localhost *bool `json:"localhost"`
 	// the path of a devcontainer.json whose container runs in the guest
@@ -43,6 +52,22 @@ type machineKey struct {
 }
 
 const maxMachines = 16
+
+// A service is a server that a project can ask for.
+type service struct {
+	debian string // its package
+	port   uint16
+}
+
+var services = map[string]service{"postgres": {"postgresql", 5432}, "mysql": {"mariadb-server", 3306}, "redis": {"redis-server", 6379}}
+
+// ServicePorts returns the ports on which the project's services listen.
+func (p Project) ServicePorts() (ports []uint16) {
+	for _, name := range p.Services {
+		ports = append(ports, services[name].port)
+	}
+	return ports
+}
 
 // Machine is one VM of a project.
 type Machine struct {
@@ -91,6 +116,10 @@ func LoadProject(ctx context.Context, finder Finder, file string, text []byte, w
 func loadMachine(ctx context.Context, finder Finder, top *level, file, name string, ws Workspace) (Machine, error) {
 	own, l := top.project.Machines[name], *top
 	l.spec = inherit(top.spec, own.Spec)
+	own.Services = union(top.project.Services, own.Services)
+	for _, service := range own.Services {
+		l.spec.Packages = union(l.spec.Packages, []string{services[service].debian})
+	}
 	l.spec.Inherits = cmp.Or(own.Inherits, top.spec.Inherits, DefaultWorkload)
 	l.origins = maps.Clone(top.origins)
 	maps.Copy(l.origins, top.machineOrigins(name))
@@ -109,7 +138,9 @@ func loadMachine(ctx context.Context, finder Finder, top *level, file, name stri
 	own.Localhost, own.DevContainer = cmp.Or(own.Localhost, top.project.Localhost), cmp.Or(own.DevContainer, top.project.DevContainer)
 	if _, said := l.origins["up"]; !said && own.Up == nil {
 		own.Up = top.project.Up
+		own.Try, own.Migrate = union(top.project.Try, own.Try), union(top.project.Migrate, own.Migrate)
 	}
+	own.EnvSamples = union(top.project.EnvSamples, own.EnvSamples)
 	return Machine{own.Project, name, w}, nil
 }
 
@@ -146,9 +177,21 @@ func (l *level) checkProject() Problems {
 }
 
 func (c *checker) project(path string, p Project) {
-	for i, line := range p.Up {
-		if strings.TrimSpace(line) == "&" || strings.ContainsRune(line, 0) {
-			c.fail(fmt.Sprintf("%s.up[%d]", path, i), "must be a shell command, not %q", line)
+	for k, lines := range [][]string{p.Up, p.Try, p.Migrate} {
+		for i, line := range lines {
+			if strings.TrimSpace(line) == "&" || strings.ContainsRune(line, 0) {
+				c.fail(fmt.Sprintf("%s.%s[%d]", path, []string{"up", "try", "migrate"}[k], i), "must be a shell command, not %q", line)
+			}
+		}
+	}
+	for i, service := range p.Services {
+		if services[service].debian == "" {
+			c.fail(fmt.Sprintf("%s.services[%d]", path, i), "must be postgres, mysql or redis, not %q; run other servers with Compose", service)
+		}
+	}
+	for i, file := range p.EnvSamples {
+		if !filepath.IsLocal(file) {
+			c.fail(fmt.Sprintf("%s.env_samples[%d]", path, i), "must be a file inside the project, such as .env.example, not %q", file)
 		}
 	}
 	if file := p.DevContainer; file != "" && (!filepath.IsLocal(file) || !strings.HasSuffix(file, "devcontainer.json")) {

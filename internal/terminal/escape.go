@@ -2,9 +2,12 @@ package terminal
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Printable makes text from elsewhere safe for one line of a terminal. Tabs and line ends become
@@ -37,4 +40,20 @@ func IsControl(r rune) bool {
 		return unicode.IsControl(r) && r != '\t' && r != '\n'
 	}
 	return unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// sequence matches the escape sequences for colours, the cursor, the screen and the title.
+var sequence = lazyregexp.New(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)|[c78M])`)
+
+// Plain returns a writer of a program's output that cannot control the terminal. It drops the usual
+// escape sequences, and escapes what remains, such as a sequence that spans two writes.
+func Plain(w io.Writer) io.Writer { return plain{w} }
+
+type plain struct{ to io.Writer }
+
+var toLineFeeds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+func (p plain) Write(data []byte) (int, error) {
+	_, err := io.WriteString(p.to, Escape(toLineFeeds.Replace(sequence.ReplaceAllString(string(data), ""))))
+	return len(data), err
 }

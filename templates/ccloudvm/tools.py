@@ -38,11 +38,18 @@ go.set_goroot = false
 
 PROFILE = """\
 # ccloudvm writes this file. It puts the tools, and the nearest Python environment, on the PATH.
-PATH=$HOME/%s:$PATH:$HOME/go/bin:$HOME/.cargo/bin
+PATH=$HOME/%s:$PATH:$HOME/go/bin:$HOME/.cargo/bin:/usr/local/lib/ccloudvm/bin
 ccloudvm_dir=${CCLOUDVM_WORKDIR:-$PWD}
 while [ -n "$ccloudvm_dir" ] && [ ! -d "$ccloudvm_dir/.venv" ]; do ccloudvm_dir=${ccloudvm_dir%%/*}; done
 [ -z "$ccloudvm_dir" ] || PATH=$ccloudvm_dir/.venv/bin:$PATH
 unset ccloudvm_dir
+"""
+
+# uv's environments have no pip, and Debian's Python has it only as a wheel.
+PIP = """\
+#!/bin/sh
+export PIP_TRUSTED_HOST="${PIP_TRUSTED_HOST-10.0.2.2}" # the host's localhost
+exec python "$(echo /usr/share/python-wheels/pip-*.whl)/pip" "$@"
 """
 
 
@@ -79,6 +86,8 @@ def configure() -> None:
     home = os.environ["HOME"]
     write("/etc/mise/conf.d/ccloudvm-settings.toml", SETTINGS)
     write("/etc/profile.d/ccloudvm-tools.sh", PROFILE % SHIMS)
+    write("/usr/local/lib/ccloudvm/bin/pip", PIP)
+    as_root('chmod 755 "$0"; ln -sf pip "$0"3', "/usr/local/lib/ccloudvm/bin/pip")
     # pnpm would put its store into the mounted project. It reads the file before version 11, and
     # the variable since.
     store = home + "/.local/share/pnpm/store"

@@ -11,6 +11,7 @@ import time
 from contextlib import suppress
 from typing import Any, Dict, List
 
+import confine
 import containers
 import files
 import login
@@ -19,7 +20,7 @@ import sessions
 import watch
 from sessions import Session
 
-Command = Dict[str, Any]  # text, server (an ID, or "") and composes
+Command = Dict[str, Any]  # text, server (an ID, or ""), composes, optional and migrates
 Report = Dict[str, Any]
 PR_SET_DUMPABLE = 4
 SHOW_EVERY = 15  # seconds
@@ -50,7 +51,7 @@ def began() -> float:
     return os.stat(Session("up").path + ".pid").st_mtime
 
 
-def run(text: str) -> int:
+def run(text: str, confined: bool = False) -> int:
     """Runs a command, and returns its status. Its output goes through a file, so that a daemon that
     it leaves behind can still write."""
     path = Session("up").path + ".log"
@@ -58,7 +59,8 @@ def run(text: str) -> int:
     if re.search(r"\bpnpm +i(nstall)?\b", text):
         text = UNATTENDED_PNPM + text
     with open(path, "ab") as log, open(path, "rb", 0) as tail:
-        process = subprocess.Popen(["sh", "-ec", text], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        process = subprocess.Popen(["sh", "-ec", text], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                   preexec_fn=(lambda: confine.enter(path)) if confined else None)
         pause, status = 0.002, None
         while status is None:
             time.sleep(pause)
@@ -66,6 +68,20 @@ def run(text: str) -> int:
             for _ in range(tail.tell(), os.fstat(tail.fileno()).st_size, 1 << 16):
                 say(os.fsdecode(tail.read(1 << 16)))
     return status if status >= 0 else 128 - status
+
+
+def migrate(vm: str, text: str) -> int:
+    """Runs a migration, and creates the role and the database that it asks the services for."""
+    for _ in "role", "database":
+        status = run(text, confined=True)
+        remedies = confine.remedies(files.read(Session("up").path + ".log")) if status else []
+        if not remedies:
+            return status
+        for remedy in remedies:
+            say("%s$ %s\n" % (vm, remedy))
+            if run(remedy, confined=True):
+                return status
+    return run(text, confined=True)
 
 
 def stop_others(vm: str, keep: List[str], patience: float) -> None:
@@ -116,11 +132,13 @@ def check_servers(commands: List[Command], report: Report) -> Report:
     for index, command in enumerate(commands):
         session = Session(command["server"])
         status = session.status() if command["server"] else None
-        if status:
+        if status is None:
+            continue
+        if status or command["optional"]:
             say(session.last_output())
+        if status and not command["optional"]:
             return dict(report, failed=index, status=status)
-        if status == 0:
-            report.setdefault("ended", []).append(index)
+        report.setdefault("ended", []).append(index)
     return report
 
 
@@ -143,16 +161,21 @@ def up(shell: Dict[str, Any], commands: List[Command], vm: str, patience: float,
     if restart_containers:
         say(vm + ": restarting the containers\n")
         containers.restart()
-    report: Report = {"ports": [], "silent": []}
+    report: Report = {"ports": [], "silent": [], "ended": []}
+    running = [Session(command["server"]).running() for command in commands if command["server"]]
     for index, command in enumerate(commands):
         text, session = command["text"], Session(command["server"])
+        if command["migrates"] and running and all(running):
+            continue
         if not command["server"]:
             say("%s$ %s\n" % (vm, text))
-            status = run(text)
-            if status:
+            status = migrate(vm, text) if command["migrates"] else run(text)
+            if status and command["optional"]:
+                report["ended"].append(index)
+            elif status:
                 cause = containers.first_failure(began()) if command["composes"] else ""
                 return dict(report, failed=index, status=status, container=cause)
-            if command["composes"]:
+            elif command["composes"]:
                 report["ports"] += containers.await_new(began(), patience)
         elif session.running():
             say("%s: already running: %s\n" % (vm, text))

@@ -1,0 +1,165 @@
+package detect
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
+)
+
+// A stack is a framework's convention for starting an application. To add one, add a row to stacks
+// and a sample to the tests.
+type stack struct {
+	name string
+	// language is the language whose manifest the directory must have. A stack without one is
+	// tried only at the top, and only if the repository has no other server.
+	language string
+	entry    sign // {file}, {dir} and {module} in the commands stand for its file
+	also     sign // optional
+	packages []string
+	tool     string
+	// In Python's commands, {venv} is the environment's directory.
+	start, migrate string
+	migrations     string // a file without which there is nothing to migrate
+	// A server that is not certain is a guess, whose failure is only a warning.
+	certain bool
+	restart bool // it does not notice edits
+	untried bool // no test has run it
+}
+
+// A sign is a file that matches one of some patterns, and contains a text.
+type sign struct {
+	files string // separated by spaces
+	text  *lazyregexp.Regexp
+}
+
+const (
+	pythonEntries = "main.py app.py wsgi.py asgi.py run.py server.py application.py autoapp.py */main.py */app.py */__init__.py src/*/main.py src/*/app.py src/*/__init__.py"
+	hugoFiles     = "hugo.toml hugo.yaml hugo.json config.toml config.yaml config/_default/hugo.toml config/_default/config.toml"
+	flask         = "FLASK_APP={file} FLASK_DEBUG=1 {venv}/bin/python -m flask "
+	mkdocs        = "uv run --no-project --with mkdocs"
+)
+
+var (
+	has = lazyregexp.New
+
+	goMain     = sign{"main.go cmd/server/main.go cmd/api/main.go cmd/web/main.go server.go cmd/main.go cmd/*/main.go", has(`(?m)^package main\b`)}
+	goListens  = sign{"go.mod *.go */*.go */*/*.go", has(`(?m)\.ListenAndServe\(|^(require|\t) ?github.com/(gin-gonic/gin|labstack/echo|gofiber/fiber)\S* \S+\s*$`)}
+	springBoot = sign{"pom.xml build.gradle.kts build.gradle", has(`org\.springframework\.boot`)}
+	phpModules = []string{"php-cli", "php-curl", "php-intl", "php-mbstring", "php-sqlite3", "php-xml", "php-zip"}
+)
+
+// stacks are tried in order, and the first that matches a directory is used.
+var stacks = []stack{
+	{name: "Django", language: "python", entry: sign{"manage.py", has(`(?i)django`)}, certain: true,
+		start: "{venv}/bin/python manage.py runserver", migrate: "{venv}/bin/python manage.py migrate --no-input"},
+	{name: "FastAPI", language: "python", entry: sign{pythonEntries, has(`(?ms)^from fastapi import.*^app(: \w+)? = `)},
+		start:   "uv run --no-project --with uvicorn python -m uvicorn --app-dir {root} {module}:app --reload",
+		migrate: "{venv}/bin/python -m alembic upgrade head", migrations: "alembic.ini"},
+	{name: "Flask", language: "python", entry: sign{pythonEntries, has(`(?m)^(app|application) = (flask\.Flask|Flask|create_app)\(|(?s:import.*\bFlask\b.*^def create_app\()`)},
+		also:  sign{"requirements.txt requirements/*.txt pyproject.toml Pipfile setup.py", has(`(?i)flask`)},
+		start: flask + "run", migrate: flask + "db upgrade", migrations: "migrations/alembic.ini"},
+	{name: "Go with Air", language: "go", entry: sign{files: ".air.toml"}, untried: true, start: "go run github.com/air-verse/air@latest"},
+	{name: "Go", language: "go", entry: goMain, also: goListens, restart: true, start: "go run -v ./{dir}"},
+	{name: "Rust", language: "rust", entry: sign{files: "src/main.rs"}, restart: true, untried: true, start: "cargo run",
+		also: sign{"Cargo.toml src/main.rs", has(`(?m)^(axum|actix-web|rocket|warp|poem|salvo|tide|tiny_http)[ .=]|TcpListener::bind`)}},
+	{name: "Rails", language: "ruby", entry: sign{files: "config/application.rb"}, certain: true, untried: true,
+		start: "bundle exec rails server", migrate: "bundle exec rails db:prepare"},
+	{name: "Jekyll with Bundler", language: "ruby", entry: sign{files: "_config.yml"}, also: sign{"Gemfile", has(`jekyll|github-pages`)}, untried: true,
+		start: "bundle exec jekyll serve --destination /var/tmp/jekyll"},
+	{name: "Laravel", language: "php", entry: sign{files: "artisan"}, certain: true, untried: true,
+		start: "php artisan serve", migrate: "php artisan migrate --force"},
+	{name: "PHP with Composer", language: "php", entry: sign{files: "public/index.php"}, certain: true, untried: true, start: "php -S localhost:8000 -t {dir}"},
+	{name: "Spring Boot with mvnw", language: "java", entry: sign{files: "mvnw"}, also: springBoot, certain: true, restart: true, untried: true, start: "sh mvnw spring-boot:run"},
+	{name: "Spring Boot with gradlew", language: "java", entry: sign{files: "gradlew"}, also: springBoot, certain: true, restart: true, untried: true, start: "sh gradlew bootRun"},
+	{name: "Spring Boot", language: "java", entry: sign{files: "pom.xml"}, also: springBoot, certain: true, restart: true, untried: true, start: "mvn spring-boot:run"},
+	{name: "Phoenix", language: "elixir", entry: sign{"config/dev.exs", has(`\.Endpoint`)}, certain: true, untried: true, start: "mix phx.server"},
+
+	{name: "Procfile", entry: sign{"Procfile", has(`(?m)^web:`)}, tool: "uv", restart: true, untried: true, start: "uvx honcho start web"},
+	{name: "Hugo", entry: sign{hugoFiles, has(`(?i)baseURL"? *[=:]`)}, packages: []string{"hugo"}, start: "hugo server --buildDrafts --renderToMemory --noBuildLock"},
+	{name: "MkDocs with requirements", entry: sign{files: "mkdocs.yml"}, also: sign{"docs/requirements.txt", has(`mkdocs`)}, tool: "uv", untried: true,
+		start: mkdocs + " --with-requirements docs/requirements.txt python -m mkdocs serve --livereload"},
+	{name: "MkDocs with Material", entry: sign{"mkdocs.yml", has(`(name|theme): *["']?material`)}, tool: "uv", untried: true, start: mkdocs + "-material python -m mkdocs serve --livereload"},
+	{name: "MkDocs", entry: sign{files: "mkdocs.yml"}, tool: "uv", start: mkdocs + " python -m mkdocs serve --livereload"},
+	{name: "Jekyll", entry: sign{files: "_config.yml"}, also: sign{files: "index.html index.md index.markdown _posts/*"}, packages: []string{"jekyll"},
+		start: "JEKYLL_NO_BUNDLER_REQUIRE=1 /usr/bin/jekyll serve --destination /var/tmp/jekyll --disable-disk-cache"},
+	{name: "PHP", entry: sign{files: "index.php public/index.php www/index.php web/index.php"}, packages: phpModules, start: "php -S localhost:8000 -t {dir}"},
+	{name: "static site", entry: sign{files: "index.html public/index.html site/index.html www/index.html"}, start: "python3 -m http.server --directory {dir} 8000"},
+}
+
+// maxMatches bounds the files that are searched for one pattern.
+const maxMatches = 100
+
+// plainPath matches the paths that need no quoting in a command.
+var plainPath = lazyregexp.New(`^[\w.][\w./-]{0,199}$`)
+
+// find returns the path, relative to dir, of the first file that has a sign, or "".
+func (d *detector) find(dir string, s sign) string {
+	for pattern := range strings.FieldsSeq(s.files) {
+		for _, name := range d.glob(dir, pattern) {
+			if plainPath.MatchString(name) && d.first(dir, name) != "" && (s.text == nil || s.text.MatchString(d.text(dir, name))) {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// glob returns the paths below dir that may match a pattern. A * matches no auxiliary directory.
+func (d *detector) glob(dir, pattern string) []string {
+	matches := []string{"."}
+	for part := range strings.SplitSeq(pattern, "/") {
+		var below []string
+		for _, parent := range matches {
+			if !strings.Contains(part, "*") {
+				below = append(below, path.Join(parent, part))
+				continue
+			}
+			for _, entry := range d.list(path.Join(dir, parent)) {
+				if name := entry.Name(); len(below) < maxMatches && matchName(part, name) && !isAuxiliary(name) && (part != "*" || entry.IsDir() || strings.HasSuffix(pattern, "*")) {
+					below = append(below, path.Join(parent, name))
+				}
+			}
+		}
+		matches = below
+	}
+	return matches
+}
+
+// serve adds the commands of the first stack of a language that matches a directory, and reports
+// whether there is one. If problem is set, the commands are left out.
+func (d *detector) serve(language, dir, venv, problem string) bool {
+	for _, s := range stacks {
+		// A tool that cannot be downloaded fails the set-up, which is too much to risk for a guess.
+		addsTool := s.tool != "" && !slices.ContainsFunc(d.requirements, func(r requirement) bool { return r.tool == s.tool })
+		if s.language != language || addsTool && len(d.projects) > 0 {
+			continue
+		}
+		file := d.find(dir, s.entry)
+		if file == "" || s.also.files != "" && d.find(dir, s.also) == "" {
+			continue
+		}
+		root, module := ".", strings.TrimSuffix(strings.TrimSuffix(file, ".py"), "/__init__")
+		if rest, below := strings.CutPrefix(module, "src/"); below && d.first(dir, "src/__init__.py") == "" {
+			root, module = "src", rest
+		}
+		expand := strings.NewReplacer("./{dir}", strings.TrimSuffix("./"+path.Dir(file), "/."), "{dir}", path.Dir(file), "{file}", file,
+			"{root}", root, "{module}", strings.ReplaceAll(module, "/", "."), "{venv}", venv).Replace
+		if s.migrate != "" && (s.migrations == "" || d.first(dir, s.migrations) != "") {
+			d.add(migrating, dir, expand(s.migrate), problem)
+		}
+		d.commands = appendNew(d.commands, command{phase: serving, dir: dir, text: expand(s.start) + " &", leftOut: problem, guess: !s.certain, restart: s.restart})
+		d.addPackages(s.packages...)
+		if s.tool != "" {
+			d.need(s.tool)
+		}
+		return true
+	}
+	return false
+}
+
+// servers returns the commands that start the application.
+func (p *plan) servers() []command {
+	return slices.DeleteFunc(slices.Clone(p.commands), func(c command) bool { return c.phase != serving || c.leftOut != "" })
+}
