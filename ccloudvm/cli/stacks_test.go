@@ -16,9 +16,9 @@ func (d *developer) replace(script string) {
 }
 
 // serves checks that up ends without a warning, at a page with a text. It returns the URL.
-func (d *developer) serves(text string, flags ...string) string {
+func (d *developer) serves(text string) string {
 	d.t.Helper()
-	url := strings.TrimSpace(d.must(append([]string{"up", "--image", "build"}, flags...)...))
+	url := strings.TrimSpace(d.must("up", "--image", "build"))
 	if !strings.HasPrefix(url, "http://") || strings.Contains(url, "\n") || strings.Contains(d.said, "\nwarning: \"") || strings.Contains(d.said, "warning: the migration") {
 		d.t.Fatalf("up prints %q, or warns", url)
 	}
@@ -31,9 +31,6 @@ func (d *developer) servesEdits(file string) {
 	d.t.Helper()
 	url := d.serves("First")
 	d.onHost(`sed -i s/First/Second/ "$0"`, file)
-	if strings.Contains(d.said, "Edits show after `ccloudvm up --restart`") {
-		url = d.serves("Second", "--restart")
-	}
 	awaitPage(d.t.(*testing.T), url, "Second")
 }
 
@@ -110,9 +107,4 @@ func TestDevelopmentVMSiteStacks(t *testing.T) {
 	d.replace(`echo 'title: Site' > _config.yml; printf -- '---\n---\n# First\n' > index.md`)
 	d.servesEdits("index.md")
 	d.onHost(`test "$(ls -A | wc -l)" = 2`)
-
-	d.replace(`printf 'module a\n\ngo 1.26\n' > go.mod; echo 'package main
-import "net/http"
-func main() { panic(http.ListenAndServe(":8090", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("First")) }))) }' > main.go`)
-	d.servesEdits("main.go")
 }

@@ -61,7 +61,7 @@ var stacks = []stack{
 		also:  sign{"requirements.txt requirements/*.txt pyproject.toml Pipfile setup.py", has(`(?i)flask`)},
 		start: flask + "run", migrate: flask + "db upgrade", migrations: "migrations/alembic.ini"},
 	{name: "Go with Air", language: "go", entry: sign{files: ".air.toml"}, untried: true, start: "go run github.com/air-verse/air@latest"},
-	{name: "Go", language: "go", entry: goMain, also: goListens, restart: true, start: "go run -v ./{dir}"},
+	{name: "Go", language: "go", entry: goMain, also: goListens, restart: true, untried: true, start: "go run -v ./{dir}"},
 	{name: "Rust", language: "rust", entry: sign{files: "src/main.rs"}, restart: true, untried: true, start: "cargo run",
 		also: sign{"Cargo.toml src/main.rs", has(`(?m)^(axum|actix-web|rocket|warp|poem|salvo|tide|tiny_http)[ .=]|TcpListener::bind`)}},
 	{name: "Rails", language: "ruby", entry: sign{files: "config/application.rb"}, certain: true, untried: true,
