@@ -45,10 +45,10 @@ type command struct {
 	text    string
 	leftOut string // why the command is only a comment, or ""
 	guess   bool   // its failure is only a warning
-	restart bool   // it is a server that does not notice edits
+	restart bool   // the server does not reload after an edit
 }
 
-// line returns the command as it runs in the top directory.
+// line returns the command with a leading cd if it runs in a subdirectory.
 func (c command) line() string {
 	if c.dir == "." {
 		return c.text

@@ -24,8 +24,8 @@ type stack struct {
 	migrations     string // a file without which there is nothing to migrate
 	// A server that is not certain is a guess, whose failure is only a warning.
 	certain bool
-	restart bool // it does not notice edits
-	untried bool // no test has run it
+	restart bool // the server does not reload after an edit
+	untried bool // no test has run this stack
 }
 
 // A sign is a file that matches one of some patterns, and contains a text.
@@ -131,7 +131,7 @@ func (d *detector) glob(dir, pattern string) []string {
 // whether there is one. If problem is set, the commands are left out.
 func (d *detector) serve(language, dir, venv, problem string) bool {
 	for _, s := range stacks {
-		// A tool that cannot be downloaded fails the set-up, which is too much to risk for a guess.
+		// Do not add a tool to another language's project: a failed download would fail its set-up.
 		addsTool := s.tool != "" && !slices.ContainsFunc(d.requirements, func(r requirement) bool { return r.tool == s.tool })
 		if s.language != language || addsTool && len(d.projects) > 0 {
 			continue

@@ -66,7 +66,7 @@ func (d *detector) devScript(hasDevTask bool) {
 	d.add(serving, ".", start+" &", d.installProblem())
 }
 
-// installProblem returns why an install in the top directory is left out, or "".
+// installProblem returns the reason why a top-level install command is commented out, or "".
 func (d *detector) installProblem() (problem string) {
 	for _, c := range d.commands {
 		if c.phase == installing && c.dir == "." {

@@ -220,7 +220,7 @@ var hints = []struct{ tool, files, pattern string }{
 	{"ruby", ".github/workflows/*", `ruby-version: *\[?["']?(\d\.\d)[\d.]*["']?]?\s*\n`},
 }
 
-// versionsFromHints pins the languages for which no manifest or version file gives a version.
+// versionsFromHints takes a language's version from hints if no manifest or version file sets it.
 func (d *detector) versionsFromHints() {
 	for _, h := range hints {
 		others := slices.DeleteFunc(slices.Clone(d.requirements), func(r requirement) bool { return r.tool != h.tool })

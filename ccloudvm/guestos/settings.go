@@ -44,7 +44,7 @@ type Applied struct {
 	Advice            string `json:"-"` // for the user
 }
 
-// Git is what a guest's git gets from the host. Its zero value changes nothing.
+// Git holds the git settings to apply in a guest. The zero value leaves them unchanged.
 type Git struct {
 	Config   string // defaults, in the syntax of git-config(1)
 	OwnHooks bool   // keep core.hooksPath out of the repositories that are mounted
