@@ -6,6 +6,8 @@ apis:
   - keys: [GEMINI_API_KEY]
     host: generativelanguage.googleapis.com
     base_url_variable: GOOGLE_GEMINI_BASE_URL
+env:
+  GEMINI_CLI_NO_RELAUNCH: "true" # avoids a second start of Node.js
 copy: [.gemini/GEMINI.md, .gemini/commands, .gemini/skills, .gemini/agents, .agents/skills]
 settings:
   .gemini/settings.json:

@@ -1,12 +1,12 @@
 package agent
 
 import (
-	"bytes"
 	"encoding/json"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
@@ -107,6 +107,15 @@ func (f format) parse(data []byte) (object map[string]any, err error) {
 	return object, nil
 }
 
+const jsonString = `("(?:[^"\\]|\\.)*")`
+
+var (
+	jsonComment   = lazyregexp.New(jsonString + `|//.*|/\*(?s:.*?)\*/`)
+	trailingComma = lazyregexp.New(jsonString + `|,(\s*[\]}])`)
+)
+
+// unmarshalJSON accepts comments and trailing commas, as several agents do.
 func unmarshalJSON(data []byte, into any) error {
-	return json.Unmarshal(bytes.TrimSpace(data), into)
+	// Each pattern also matches strings, so that their content stays as it is.
+	return json.Unmarshal([]byte(trailingComma.ReplaceAllString(jsonComment.ReplaceAllString(string(data), "$1 "), "$1$2")), into)
 }

@@ -104,6 +104,7 @@ func writeJSON(w http.ResponseWriter, value any) {
 // writeError writes a body that the clients of all three APIs can read.
 func writeError(w http.ResponseWriter, status int, kind, message string) {
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Should-Retry", "false")
 	w.WriteHeader(status)
 	fmt.Fprint(w, marshal(object{"type": "error", "error": object{"type": kind, "message": message}}))
 }

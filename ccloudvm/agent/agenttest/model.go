@@ -40,15 +40,17 @@ type answer struct {
 	text      string
 	tool      string
 	arguments object
+	script    string // replaces arguments for a tool that takes JavaScript
 }
 
 func (c *conversation) answer() answer {
 	if len(c.tools) == 0 {
 		return answer{text: sideAnswer}
 	}
+	execArguments := object{"cmd": c.command, "yield_time_ms": 30000}
 	for _, tool := range []answer{
 		{tool: "Bash", arguments: object{"command": c.command}},                                   // Claude Code
-		{tool: "exec_command", arguments: object{"cmd": c.command, "yield_time_ms": 30000}},       // Codex
+		{tool: "exec_command", arguments: execArguments},                                          // Codex
 		{tool: "shell_command", arguments: object{"command": c.command}},                          // Codex with some models
 		{tool: "run_shell_command", arguments: object{"command": c.command}},                      // Gemini CLI
 		{tool: "bash", arguments: object{"command": c.command, "description": "Run the command"}}, // opencode
@@ -57,7 +59,9 @@ func (c *conversation) answer() answer {
 			return tool
 		}
 	}
-	if c.command != "" {
+	if c.command != "" && slices.Contains(c.tools, "exec") { // Codex in code mode
+		return answer{tool: "exec", script: "text(await tools.exec_command(" + marshal(execArguments) + "))"}
+	} else if c.command != "" {
 		return answer{text: "The mock knows none of these shell tools: " + strings.Join(c.tools, ", ")}
 	}
 	return answer{text: Done}

@@ -105,7 +105,12 @@ func itemEvents(a answer) []object {
 		return object{"type": "response.output_item." + kind, "output_index": 0, "item": item}
 	}
 	if a.tool != "" {
-		call := object{"type": "function_call", "id": id, "call_id": newID("call"), "name": a.tool, "arguments": marshal(a.arguments), "status": "completed"}
+		call := object{"type": "function_call", "id": id, "call_id": newID("call"), "name": a.tool, "status": "completed"}
+		if a.script != "" {
+			call["type"], call["input"] = "custom_tool_call", a.script
+		} else {
+			call["arguments"] = marshal(a.arguments)
+		}
 		return []object{event("added", call), event("done", call)}
 	}
 	message := func(parts []object) object {
