@@ -100,7 +100,7 @@ func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli
 			c.say("warning: %s has no effect, because guestd has replaced that script: move your changes to a copy of a module in ccloudvm/guestd, and delete the file", path)
 		}
 		m.Disks().MigrateAll(run.Context)
-		m.Collect(run.Context)
+		m.DisposeAbandoned(run.Context)
 		return do(run, m)
 	}
 }

@@ -27,7 +27,7 @@ func (c *command) gitRemote() *cli.Command {
 			if err != nil {
 				return err
 			}
-			cmd := guest.Command{Argv: []string{"git", service, r.Copy.GuestDir}, Stdin: c.streams.In, Env: map[string]string{"GIT_PROTOCOL": os.Getenv("GIT_PROTOCOL")}}
+			cmd := guest.Command{Argv: r.Copy.Service(service), Stdin: c.streams.In, Env: map[string]string{"GIT_PROTOCOL": os.Getenv("GIT_PROTOCOL")}}
 			return c.inGuest(run.Context, m, r.Name, cmd, session{})
 		},
 	}

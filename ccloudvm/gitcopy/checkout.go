@@ -34,6 +34,25 @@ func gitPath(ctx context.Context, dir string, args ...string) (string, error) {
 	return file, err
 }
 
+func isBare(ctx context.Context, dir string) bool {
+	inside, _ := git(ctx, dir, "rev-parse", "--is-inside-work-tree")
+	return inside == "false"
+}
+
+// partialRemotes returns the remotes from which a partial clone downloads what it lacks.
+func partialRemotes(ctx context.Context, dir string) (names []string) {
+	list, _ := git(ctx, dir, "config", "--get-regexp", `^(remote\..*\.promisor|extensions\.partialclone)$`) // it fails if there are none
+	for line := range strings.Lines(list) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), " "); {
+		case key == "extensions.partialclone":
+			names = append(names, value)
+		case value != "false":
+			names = append(names, strings.TrimSuffix(strings.TrimPrefix(key, "remote."), ".promisor"))
+		}
+	}
+	return names
+}
+
 // submodules returns the paths of the submodules that are checked out directly in a checkout.
 func submodules(ctx context.Context, dir string) (names []string, err error) {
 	list, err := git(ctx, dir, "ls-files", "-z", "--stage")
@@ -106,6 +125,10 @@ type snapshot struct {
 	tree      string
 	untracked []string // repositories in the checkout that are no submodules, and are not in tree
 
+	index     string // the tree of the checkout's index, with the work tree's version of each conflict
+	conflicts string // the input of `git update-index -z --index-info` that restores the conflicts
+	intents   string // the paths of `git add --intent-to-add`, each before a NUL
+
 	scratch string
 	env     []string
 }
@@ -128,6 +151,9 @@ func takeSnapshot(ctx context.Context, dir string) (_ *snapshot, err error) {
 	if err := s.copyIndex(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	if err := s.readIndex(ctx); err != nil {
+		return nil, err
+	}
 	others, err := git(ctx, dir, "ls-files", "-z", "--others", "--exclude-standard")
 	if err != nil {
 		return nil, err
@@ -148,10 +174,37 @@ func takeSnapshot(ctx context.Context, dir string) (_ *snapshot, err error) {
 	if _, err := output(add); err != nil {
 		return nil, err
 	}
-	if s.tree, err = output(s.command(ctx, "write-tree")); err != nil {
+	if s.tree, err = output(s.command(ctx, "write-tree", "--missing-ok")); err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// readIndex notes what is staged, before the snapshot's index gets the other changes.
+func (s *snapshot) readIndex(ctx context.Context) error {
+	stages, err := output(s.command(ctx, "ls-files", "-z", "--unmerged"))
+	if err != nil {
+		return err
+	}
+	if stages != "" {
+		var paths string
+		for _, entry := range fields(stages) {
+			_, name, _ := strings.Cut(entry, "\t")
+			s.conflicts += "0 " + strings.Fields(entry)[1] + "\t" + name + "\x00"
+			paths += name + "\x00"
+		}
+		s.conflicts += stages
+		add := s.command(ctx, "update-index", "--add", "--remove", "-z", "--stdin")
+		add.Stdin = strings.NewReader(paths)
+		if _, err := output(add); err != nil {
+			return err
+		}
+	}
+	if s.index, err = output(s.command(ctx, "write-tree", "--missing-ok")); err != nil {
+		return err
+	}
+	s.intents, err = output(s.command(ctx, "diff-index", "--cached", "-z", "--name-only", "--diff-filter=A", s.index))
+	return err
 }
 
 // alternate returns the variable with which git also reads the objects in a directory.

@@ -19,11 +19,23 @@ import (
 
 // lacking returns the work that the host does not have, in its checkout or in any submodule.
 func (c *Copy) lacking(ctx context.Context, w Work) (Work, error) {
-	dirs, err := checkouts(ctx, c.Dir)
+	dirs, err := checkouts(ctx, c.Checkout())
 	if err != nil {
 		return nil, err
 	}
 	w = slices.Clone(w)
+	rewritten := c.Collected != nil && c.Collected.Rewritten
+	w = slices.DeleteFunc(w, func(i item) bool { return i.kind == "head" || i.kind == "sent" && !rewritten })
+	// The commits of sent items hold the same drafts, without the history that Collect has replaced.
+	sent := make(map[string]bool)
+	for n, i := range w {
+		if i.kind == "sent" {
+			sent[i.content] = true
+		} else {
+			w[n].other = c.Fetched[i.id]
+		}
+	}
+	w = slices.DeleteFunc(w, func(i item) bool { return i.kind != "sent" && i.dir == "." && sent[i.content] })
 	for _, find := range []finder{inRefs, inLFSStore, inFiles, inHistory} { // the cheapest first
 		for _, dir := range dirs {
 			if len(w) == 0 {
@@ -33,7 +45,7 @@ func (c *Copy) lacking(ctx context.Context, w Work) (Work, error) {
 			if err != nil {
 				return nil, err
 			}
-			w = slices.DeleteFunc(w, func(i item) bool { return found[i.id] || i.content != "" && found[i.content] })
+			w = slices.DeleteFunc(w, func(i item) bool { return slices.ContainsFunc(i.ids(), func(id string) bool { return found[id] }) })
 		}
 	}
 	return c.unlikeFiles(ctx, w)
@@ -68,7 +80,7 @@ func inLFSStore(ctx context.Context, dir string, w Work) (map[string]bool, error
 
 // inFiles finds the content of the files that git does not ignore.
 func inFiles(ctx context.Context, dir string, w Work) (map[string]bool, error) {
-	if !slices.ContainsFunc(w, item.isDraft) {
+	if !slices.ContainsFunc(w, item.isDraft) || isBare(ctx, dir) {
 		return nil, nil
 	}
 	s, err := takeSnapshot(ctx, dir)
@@ -84,25 +96,49 @@ func inFiles(ctx context.Context, dir string, w Work) (map[string]bool, error) {
 	return found, err
 }
 
-// inHistory finds objects that a ref, a stash or the index reaches. It is not enough that an object
-// exists, because git may collect it.
+// objectTypes returns the type of each object that a repository has, by its full id.
+func objectTypes(ctx context.Context, dir string, ids []string) (map[string]string, error) {
+	if len(partialRemotes(ctx, dir)) > 0 { // git fails on an object that it may not download
+		wanted := set(lines(ids))
+		all, err := git(ctx, dir, "cat-file", "--batch-all-objects", "--unordered", "--batch-check=%(objectname)")
+		if err != nil {
+			return nil, err
+		}
+		ids = slices.DeleteFunc(slices.Clone(ids), objectID.MatchString) // abbreviations stay
+		for id := range strings.FieldsSeq(all) {
+			if wanted[id] {
+				ids = append(ids, id)
+			}
+		}
+	}
+	list, err := gitWith(ctx, dir, lines(ids), "cat-file", "--batch-check=%(objectname) %(objecttype)")
+	types := make(map[string]string)
+	for line := range strings.Lines(list) {
+		if id, kind, _ := strings.Cut(strings.TrimSpace(line), " "); kind != "missing" {
+			types[id] = kind
+		}
+	}
+	return types, err
+}
+
+// inHistory finds objects that a ref, a stash, the index or an unfinished operation reaches. It is
+// not enough that an object exists, because git may collect it.
 func inHistory(ctx context.Context, dir string, w Work) (map[string]bool, error) {
 	ids := make(map[string]bool)
 	for _, i := range w {
-		if ids[i.id] = true; i.isDraft() {
-			ids[i.content] = true
+		for _, id := range i.ids() {
+			ids[id] = i.kind != "lfs" || id == i.id
 		}
 	}
-	check := command(ctx, dir, "cat-file", "--batch-check=%(objectname) %(objecttype)")
-	check.Stdin, check.Env = strings.NewReader(lines(slices.Collect(maps.Keys(ids)))), append(check.Env, "GIT_NO_LAZY_FETCH=1")
-	types, err := output(check)
+	maps.DeleteFunc(ids, func(_ string, inGit bool) bool { return !inGit })
+	types, err := objectTypes(ctx, dir, slices.Collect(maps.Keys(ids)))
 	if err != nil {
 		return nil, err
 	}
 	args := []string{"rev-list", "--all", "--stdin"}
-	for line := range strings.Lines(types) {
-		switch id, kind, _ := strings.Cut(strings.TrimSpace(line), " "); {
-		case kind == "missing":
+	for id := range ids {
+		switch kind := types[id]; {
+		case kind == "":
 			delete(ids, id)
 		case kind != "commit" && !slices.Contains(args, "--objects"):
 			args = append(args, "--objects", "--indexed-objects", "--no-object-names", "--missing=allow-any")
@@ -112,8 +148,12 @@ func inHistory(ctx context.Context, dir string, w Work) (map[string]bool, error)
 		return nil, nil
 	}
 	stashes, _ := git(ctx, dir, "rev-list", "--walk-reflogs", "refs/stash", "--") // there may be none
+	op, err := readOperation(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
 	walk := command(ctx, dir, args...)
-	walk.Stdin = strings.NewReader(lines(strings.Fields(stashes)))
+	walk.Stdin = strings.NewReader(lines(append(strings.Fields(stashes), op.commits...)))
 	out, err := walk.StdoutPipe()
 	if err == nil {
 		err = walk.Start()
@@ -137,7 +177,7 @@ func inHistory(ctx context.Context, dir string, w Work) (map[string]bool, error)
 // unlikeFiles drops the drafts whose bytes the host has at the same path. That covers files that
 // were sent without git's conversions: those of untracked repositories, and all in older copies.
 func (c *Copy) unlikeFiles(ctx context.Context, w Work) (Work, error) {
-	root, err := os.OpenRoot(c.Dir)
+	root, err := os.OpenRoot(c.Checkout())
 	if err != nil {
 		return nil, err
 	}

@@ -8,86 +8,120 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // detachedBranch is the guest's branch if the host is on none, as in CI.
 const detachedBranch = "refs/heads/ccloudvm"
 
-// Send gives the guest the checkout's branches and tags, and all files that git does not ignore,
-// and does the same for each submodule. The guest checks out what the host's git would commit, so
-// the two agree about what is edited, whatever filters and settings the host has. The host's
-// configuration, hooks and stashes stay behind.
-func (c *Copy) Send(ctx context.Context, g Guest) error { return c.send(ctx, g, true) }
-
-func (c *Copy) send(ctx context.Context, g Guest, top bool) error {
-	refs, err := git(ctx, c.Dir, "for-each-ref", "--format=update %(refname) %(objectname)", "refs/heads", "refs/tags", "refs/remotes/origin")
-	if err != nil {
-		return err
-	}
-	head, err := git(ctx, c.Dir, "symbolic-ref", "--quiet", "HEAD")
-	var tips []string
-	if err != nil {
-		if head, err = git(ctx, c.Dir, "rev-parse", "HEAD"); err != nil {
-			return err
-		}
-		if tips = append(tips, head); top {
-			head = detachedBranch
-			for n := 2; strings.Contains(refs, " "+head+" ") || strings.Contains(refs, " "+head+"/"); n++ {
-				head = fmt.Sprint(detachedBranch, "-", n)
-			}
-			refs += fmt.Sprint("\nupdate ", head, " ", tips[0])
-		}
-	}
-	var updates string
-	if refs = strings.TrimSpace(refs); refs != "" {
-		updates = refs + "\n"
-	}
-	for line := range strings.Lines(refs) {
-		tips = append(tips, strings.TrimSpace(line[strings.LastIndex(line, " "):]))
-	}
-	format, err := git(ctx, c.Dir, "rev-parse", "--show-object-format")
-	if err != nil {
-		return err
-	}
-	s, err := takeSnapshot(ctx, c.Dir)
+// Send gives the guest the checkout's branches and tags, its index, any unfinished merge or rebase,
+// and all files that git does not ignore, and does the same for each submodule. The guest checks out
+// what the host's git would commit, so the two agree about what is edited, whatever filters and
+// settings the host has. The host's configuration, hooks and stashes stay behind.
+func (c *Copy) Send(ctx context.Context, g Guest) error {
+	s, err := readSource(ctx, c.Dir)
 	if err != nil {
 		return err
 	}
 	defer s.remove()
-	if _, err = c.feed(ctx, g, func(w io.Writer) error { return archive(ctx, w, s, updates) }, "files", format); err != nil {
-		return err
-	}
-	names, err := submodules(ctx, c.Dir)
+	return c.send(ctx, g, s, true, "first")
+}
+
+// send sends one repository and its submodules. attempt is "first", or "again" to reuse a copy.
+func (c *Copy) send(ctx context.Context, g Guest, s *source, top bool, attempt string) error {
+	refs, err := git(ctx, c.Dir, "for-each-ref", "--format=update %(refname) %(objectname)", "refs/heads", "refs/tags", "refs/remotes/origin", "refs/rewritten")
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
+	head, objects := cmp.Or(s.branch, s.head), append([]string{s.tree, s.index}, s.operation.commits...)
+	if s.branch == "" {
+		if objects = append(objects, head); top && !s.operation.rebasing() {
+			head = detachedBranch
+			for n := 2; strings.Contains(refs, " "+head+" ") || strings.Contains(refs, " "+head+"/"); n++ {
+				head = fmt.Sprint(detachedBranch, "-", n)
+			}
+			refs += fmt.Sprint("\nupdate ", head, " ", s.head)
+		}
+	}
+	var updates []string
+	for line := range strings.Lines(strings.TrimSpace(refs)) {
+		line = strings.TrimSpace(line)
+		updates, objects = append(updates, line), append(objects, line[strings.LastIndex(line, " ")+1:])
+	}
+	for _, entry := range fields(s.conflicts) {
+		if !strings.HasPrefix(entry, "0 ") && !strings.HasPrefix(entry, "160000 ") {
+			objects = append(objects, strings.Fields(entry)[1])
+		}
+	}
+	partial := partialRemotes(ctx, c.Dir)
+	extra := map[string]string{"refs": lines(updates), "settings": settings(ctx, c.Dir, partial), "conflicts": s.conflicts, "intents": s.intents}
+	for name, text := range s.operation.files {
+		extra["operation/"+name] = text
+	}
+	packing := []string{"pack-objects", "--revs", "--stdout", "--quiet", "--delta-base-offset"}
+	if len(partial) > 0 {
+		extra["partial"], packing = "", append(packing, "--missing=allow-any")
+	}
+	format := map[int]string{40: "sha1", 64: "sha256"}[len(s.tree)]
+	had, err := c.feed(ctx, g, func(w io.Writer) error { return archive(ctx, w, s.snapshot, extra) }, "send.files", format, attempt)
+	if err != nil {
+		return err
+	}
+	if objectID.MatchString(had) && len(partial) == 0 && resolve(ctx, c.Dir, had+"^{commit}") != "" {
+		objects = append(objects, "^"+had)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.submodules)) {
 		sub := Copy{Dir: filepath.Join(c.Dir, name), GuestDir: path.Join(c.GuestDir, name)}
-		if err := sub.send(ctx, g, false); err != nil {
+		if err := sub.send(ctx, g, s.submodules[name], false, attempt); err != nil {
 			return fmt.Errorf("submodule %s: %w", name, err)
 		}
 	}
-	args := []string{head, s.tree}
-	for _, key := range []string{"core.sparseCheckout", "core.sparseCheckoutCone"} {
-		if value, err := git(ctx, c.Dir, "config", "--type=bool", key); err == nil {
-			args = append(args, key, value)
-		}
+	args := []string{head, s.tree, s.stamp}
+	if len(s.operation.files) > 0 {
+		args = append(args, s.index, "operation")
+	} else if s.conflicts+s.intents != "" || s.index != resolve(ctx, c.Dir, "HEAD^{tree}") {
+		args = append(args, s.index, "index")
 	}
-	c.Sent, err = c.feed(ctx, g, func(w io.Writer) error {
-		// The repository is the primary store, so that a partial clone keeps what it downloads.
-		pack := command(ctx, c.Dir, "pack-objects", "--revs", "--stdout", "--quiet", "--delta-base-offset")
-		pack.Env = append(pack.Env, alternate(s.scratch))
-		pack.Stdin, pack.Stdout = strings.NewReader(lines(append(tips, s.tree))), w
+	sent, err := c.feed(ctx, g, func(w io.Writer) error {
+		pack := s.command(ctx, packing...)
+		pack.Stdin, pack.Stdout = strings.NewReader(lines(objects)), w
 		return explain(pack.Run(), pack.Stderr)
-	}, "history", args...)
+	}, "send.history", args...)
+	if err == nil {
+		c.Sent = sent
+	}
 	return err
 }
+
+// settings returns the configuration of the guest's repository, as lines of key, tab and value.
+func settings(ctx context.Context, dir string, partial []string) string {
+	// The guest has the LFS objects of one tree. Other versions of a file are checked out as pointers.
+	list := []string{"lfs.skipDownloadErrors\ttrue", "receive.denyCurrentBranch\tupdateInstead", "receive.shallowUpdate\ttrue"}
+	sparse, _ := git(ctx, dir, "config", "--type=bool", "--get-regexp", `^core\.sparsecheckout(cone)?$`) // it fails if there are none
+	for line := range strings.Lines(sparse) {
+		list = append(list, strings.Replace(strings.TrimSpace(line), " ", "\t", 1))
+	}
+	for _, name := range partial {
+		list = append(list, "remote."+name+".promisor\ttrue")
+		for _, key := range []string{"remote." + name + ".url", "remote." + name + ".partialCloneFilter"} {
+			if value, _ := git(ctx, dir, "config", key); value != "" && !strings.Contains(value, "\n") {
+				list = append(list, key+"\t"+credentials.ReplaceAllString(value, "$1$2$3"))
+			}
+		}
+	}
+	return lines(list)
+}
+
+// credentials matches the parts of a URL that may hold a token. The user name of ssh is none.
+var credentials = lazyregexp.New(`(?i)(https?://)[^/]*@|(://[^/:]*):[^/]*(@)|\?.*`)
 
 // feed is inGuest with an input that write produces.
 func (c *Copy) feed(ctx context.Context, g Guest, write func(io.Writer) error, function string, args ...string) (string, error) {
@@ -111,10 +145,13 @@ func (c *Copy) feed(ctx context.Context, g Guest, write func(io.Writer) error, f
 	return out, nil
 }
 
-// archive writes what a pack cannot hold: the updates of refs, some files of .git, the snapshot's
-// LFS objects, and the files of untracked repositories.
-func archive(ctx context.Context, w io.Writer, s *snapshot, updates string) error {
-	extra := map[string]string{".git/ccloudvm": updates}
+// archive writes what a pack cannot hold: the inputs of history in copy-send.sh, some files of .git,
+// the snapshot's LFS objects, and the files of untracked repositories.
+func archive(ctx context.Context, w io.Writer, s *snapshot, inputs map[string]string) error {
+	extra := make(map[string]string)
+	for name, text := range inputs {
+		extra[".git/ccloudvm/"+name] = text
+	}
 	for _, name := range []string{"shallow", "info/exclude", "info/sparse-checkout"} {
 		file, err := gitPath(ctx, s.dir, "--git-path", name)
 		if text, absent := os.ReadFile(file); err == nil && absent == nil {
@@ -133,6 +170,11 @@ func archive(ctx context.Context, w io.Writer, s *snapshot, updates string) erro
 	if err := addLargeFiles(ctx, t, s); err != nil {
 		return err
 	}
+	return cmp.Or(addUntracked(ctx, t, s), t.Close())
+}
+
+// addUntracked adds the files of the repositories in a checkout that are no submodules.
+func addUntracked(ctx context.Context, t *tar.Writer, s *snapshot) error {
 	root, err := os.OpenRoot(s.dir)
 	if err != nil {
 		return err
@@ -143,7 +185,7 @@ func archive(ctx context.Context, w io.Writer, s *snapshot, updates string) erro
 			return err
 		}
 	}
-	return t.Close()
+	return nil
 }
 
 // addLargeFiles adds the LFS objects of a snapshot, as far as the host has them.
@@ -223,7 +265,7 @@ func addFile(t *tar.Writer, root *os.Root, name, target string, info fs.FileInfo
 func (c *Copy) MakeLasting(ctx context.Context, g Guest) error {
 	for _, dir := range []string{"/tmp/", "/var/tmp/", "/run/", "/dev/shm/"} {
 		if strings.HasPrefix(c.GuestDir, dir) {
-			_, err := c.inGuest(ctx, g, nil, "make_lasting")
+			_, err := c.inGuest(ctx, g, nil, "send.make_lasting")
 			return err
 		}
 	}

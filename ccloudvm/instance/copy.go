@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -112,7 +113,7 @@ func (m *Manager) CheckFetched(ctx context.Context, name string) error {
 	case len(work) == 0:
 		return nil
 	case work.OnBranches():
-		return refuse("%s has work that this host lacks (%s): run `%s %s` in %s", name, work, r.Copy.FetchCommand(), r.Copy.Remote, r.Copy.Dir)
+		return refuse("%s has work that this host lacks (%s): run `%s %s` in %s", name, work, r.Copy.FetchCommand(), r.Copy.Remote, r.Copy.Checkout())
 	}
 	return refuse("%s has work that this host lacks (%s): keep it with `ccloudvm delete --fetch %[1]s`", name, work)
 }
@@ -139,11 +140,63 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 	return refs, nil
 }
 
+// Collect puts the work in an instance's copy on a branch of the host. It starts a stopped instance.
+// After an error, the result may still name a branch with a part of the work.
+func (m *Manager) Collect(ctx context.Context, name, branch string) (result gitcopy.Result, err error) {
+	err = m.changeCopy(ctx, name, "collect the work in", func(ctx context.Context, c *gitcopy.Copy, g *guestos.Guest) (err error) {
+		result, err = c.Collect(ctx, g, branch)
+		return err
+	})
+	return result, err
+}
+
+// RefreshCopy makes an instance's copy equal to the checkout again, as gitcopy.Copy.Refresh does. It
+// starts a stopped instance.
+func (m *Manager) RefreshCopy(ctx context.Context, name string) (refreshed, behind bool, err error) {
+	err = m.changeCopy(ctx, name, "refresh the copy in", func(ctx context.Context, c *gitcopy.Copy, g *guestos.Guest) (err error) {
+		refreshed, behind, err = c.Refresh(ctx, g)
+		return err
+	})
+	return refreshed, behind, err
+}
+
+// changeCopy calls work with the instance running and locked, and saves the record even if work fails.
+func (m *Manager) changeCopy(ctx context.Context, name, what string, work func(context.Context, *gitcopy.Copy, *guestos.Guest) error) error {
+	r, err := m.Layout.Load(name)
+	if err != nil {
+		return err
+	}
+	if r.Copy == nil || r.Copy.Sent == "" {
+		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " has no copy of a checkout: create a VM with --copy"}
+	}
+	if _, running := m.Layout.Process(name); !running {
+		if _, err := m.Start(ctx, name, state.Overrides{}, nil); err != nil {
+			return err
+		}
+	}
+	g, err := m.Enter(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer g.Close()
+	held, r, err := m.Layout.Take(ctx, name, "fetch")
+	if err != nil {
+		return err
+	}
+	defer held.Release()
+	ctx, cancel := context.WithTimeout(ctx, Limit(ctx, state.SetUpLimit))
+	defer cancel()
+	if err = work(ctx, r.Copy, g); err != nil {
+		err = ccloudvm.GuestError(err, "cannot %s %s (%v): %s, and repeat the command", what, name, err, copyRemedy(r))
+	}
+	return cmp.Or(err, m.Layout.Save(r))
+}
+
 // copyRemedy says what to do if the work in an instance's copy cannot be checked or fetched.
 func copyRemedy(r *state.Record) string {
-	switch _, err := os.Stat(r.Copy.Dir); {
+	switch _, err := os.Stat(r.Copy.Checkout()); {
 	case !os.IsNotExist(err):
-		return "fix that"
+		return "fix that (if the guest's disk is full, free some space with `ccloudvm connect " + r.Name + "`)"
 	case r.Project != nil && r.Throwaway == nil:
 		return "if you have moved the checkout, run `ccloudvm up` there first"
 	}

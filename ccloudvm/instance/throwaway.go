@@ -69,8 +69,8 @@ func (m *Manager) Dispose(ctx context.Context, name string) (fetched []string, e
 	return fetched, m.Delete(ctx, name)
 }
 
-// Collect disposes of the throw-away VMs whose commands were killed.
-func (m *Manager) Collect(ctx context.Context) {
+// DisposeAbandoned disposes of the throw-away VMs whose commands were killed.
+func (m *Manager) DisposeAbandoned(ctx context.Context) {
 	locks, _ := filepath.Glob(m.Layout.OwnerLock(&state.Throwaway{Owner: "*"}))
 	for _, path := range locks {
 		// The grace covers the instant between the file's creation and its lock.
