@@ -57,13 +57,18 @@ func newKeyServer(t testing.TB, files string) *keyServer {
 
 // trust makes the host, and so its guests, trust the servers.
 func (p *binary) trust(servers ...*keyServer) {
-	text, err := os.ReadFile("/etc/ssl/certs/ca-certificates.crt")
-	require.NoError(p.t, err)
+	var text []byte
 	for _, s := range servers {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})...)
 	}
+	p.trustPEM(text)
+}
+
+func (p *binary) trustPEM(certificates []byte) {
+	system, err := os.ReadFile("/etc/ssl/certs/ca-certificates.crt")
+	require.NoError(p.t, err)
 	file := filepath.Join(p.t.TempDir(), "ca.pem")
-	require.NoError(p.t, os.WriteFile(file, text, 0o644))
+	require.NoError(p.t, os.WriteFile(file, append(system, certificates...), 0o644))
 	p.env = append(p.env, "SSL_CERT_FILE="+file)
 }
 
@@ -79,7 +84,7 @@ curl -fsS https://unlisted.test && exit 1
 mkdir -p .git/hooks; echo 'touch hooked' >.git/hooks/post-merge; chmod +x .git/hooks/post-merge
 echo "$1" >fixed; git add fixed; git -c user.name=a -c user.email=a@example.com commit -qm fixed`
 
-// TestDevelopmentVMAgent follows docs/guides/agent.md.
+// TestDevelopmentVMAgent runs a script with a secret in a sandbox that has a copy.
 func TestDevelopmentVMAgent(t *testing.T) {
 	require.Slow(t)
 	require.Command(t, "openssl")
@@ -95,12 +100,9 @@ git add .; git -c user.name=a -c user.email=a@example.com commit -qm first; echo
 		served, strings.NewReplacer("API ", api.port+" ", "OTHER", other.port).Replace(agentScript))
 	d.dir += "/app"
 	mirror := regexp.MustCompile(`NODE_MIRROR_URL=http://[\d.]+:(\d+)`).FindStringSubmatch(strings.Join(d.env, " "))[1]
-	d.env = append(d.env, "API_KEY="+key, "variable=API_KEY", "api=localhost:"+api.port, "agent=sh agent.sh",
+	d.env = append(d.env, "API_KEY="+key, "api=localhost:"+api.port,
 		"sources=@debian,@mise,@npm,localhost:"+mirror+",localhost:"+other.port)
 
-	page, err := os.ReadFile("../../docs/guides/agent.md")
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	typed := func(text string) string {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", `PATH=$0:$PATH vm=app; `+text, filepath.Dir(d.path))
 		cmd.Dir, cmd.Env, cmd.Stderr = d.dir, append(append(os.Environ(), "XDG_DATA_HOME="+d.home), d.env...), t.Output()
@@ -112,7 +114,9 @@ git add .; git -c user.name=a -c user.email=a@example.com commit -qm first; echo
 	}
 	const files = `find . -path ./.git -prune -o -type f -exec sha256sum {} + | sort; ls .git/hooks; git rev-parse HEAD`
 	before := typed(files)
-	if out := typed(blocks[1][1] + blocks[2][1] + `[ "$vm" = app ]`); !strings.Contains(out, "ccloudvm edit app --allow unlisted.test") {
+	if out := typed(`git switch -c agent; ccloudvm up --copy --egress "$sources,$api" --secret "API_KEY=$api"
+[ "$(ccloudvm status -f '{{.remote}}')" = app ]
+ccloudvm run -- sh agent.sh 'Fix the failing test, and commit'; ccloudvm logs --egress`); !strings.Contains(out, "ccloudvm edit app --allow unlisted.test") {
 		t.Errorf("the log lacks a remedy:\n%s", out)
 	}
 	placeholder := strings.TrimSpace(d.must("run", "--", "printenv", "API_KEY"))
@@ -135,7 +139,7 @@ git add .; git -c user.name=a -c user.email=a@example.com commit -qm first; echo
 	typed(`git push "$vm" main:pushed`)
 	d.must("run", "--", "git", "rev-parse", "pushed")
 
-	if out := typed(blocks[3][1] + "cat fixed; git status --porcelain; git remote; git branch -r"); !strings.HasSuffix(out, "\nFix the failing test, and commit\n M notes\n") {
+	if out := typed("git fetch app; git merge --ff-only app/agent; ccloudvm delete; cat fixed; git status --porcelain; git remote; git branch -r"); !strings.HasSuffix(out, "\nFix the failing test, and commit\n M notes\n") {
 		t.Errorf("after the merge:\n%s", out)
 	}
 

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,14 +38,19 @@ func (m *machine) diskFlag() cli.Flag {
 	return &cli.GenericFlag{Name: "disk", Value: &amount{&m.disk, "G"}, Usage: "disk `SIZE`, such as 20G; a bare number is in GiB"}
 }
 
-// basics returns the flags that a throw-away VM has, too.
-func (m *machine) basics() []cli.Flag {
-	return append([]cli.Flag{
+func (m *machine) sizeFlags() []cli.Flag {
+	return []cli.Flag{
 		&cli.GenericFlag{Name: "mem", Value: &amount{&m.mem, "M"}, Usage: "memory `SIZE`, such as 2G; a bare number is in MiB"},
 		&cli.IntFlag{Name: "cpus", Destination: &m.cpus, Usage: "`NUMBER` of CPUs"},
+	}
+}
+
+// basics returns the flags that a throw-away VM has, too.
+func (m *machine) basics() []cli.Flag {
+	return slices.Concat(m.sizeFlags(), []cli.Flag{
 		terminal.Repeated(&cli.StringFlag{Name: "port", Usage: "forward a `PORT`, such as 3000, 8080:80 or 0.0.0.0:5353:53/udp"}, &m.ports),
 		terminal.Repeated(&cli.StringFlag{Name: "mount", Usage: "share the directory `PATH`, such as ~/src, ~/src:/work or ~/src,ro"}, &m.mounts),
-	}, m.sandboxFlags()...)
+	}, m.sandboxFlags())
 }
 
 func (m *machine) timeoutFlag() cli.Flag {

@@ -4,11 +4,20 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
 // quietFor is how long `run --rm` shows no progress.
 const quietFor = 3 * time.Second
+
+// showIfSlow is watchQuietly for a command that mostly resumes a cached set-up.
+func (c *command) showIfSlow(work func(instance.Report) (ccloudvm.Instance, error)) error {
+	return c.watchQuietly(quietFor, func(report instance.Report) error {
+		_, err := work(printable(report))
+		return err
+	})
+}
 
 // watchQuietly shows the progress of work only if it is slow or fails. Otherwise it shows just the
 // messages, such as warnings.

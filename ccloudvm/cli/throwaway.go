@@ -233,12 +233,7 @@ func (c *command) firstFailure(first, second error) error {
 
 func (c *command) createOnce(ctx context.Context, m *instance.Manager, t *throwaway, workload string) (err error) {
 	c.attend(ctx, m, &t.Options, t.trust)
-	t.Show = func(work func(instance.Report) (ccloudvm.Instance, error)) error {
-		return c.watchQuietly(quietFor, func(report instance.Report) error {
-			_, err := work(printable(report))
-			return err
-		})
-	}
+	t.Show = c.showIfSlow
 	if t.original != "" {
 		return t.fork(ctx, m)
 	}

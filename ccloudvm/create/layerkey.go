@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
@@ -65,6 +66,13 @@ func (c *creation) layerKey() (string, error) {
 			return "", err
 		}
 		every = append(every, script, fmt.Sprint(r.Spec.Tools, c.Caller.Mirrors(r.Spec)))
+	}
+	if a := r.Agent(); a != nil {
+		script, err := templates.Read("ccloudvm/" + guestos.AgentScript)
+		if err != nil {
+			return "", err
+		}
+		every = append(every, script, a.Name, a.Package)
 	}
 	for _, name := range r.Spec.Programs {
 		sum, err := contentDigest(c.program(name))

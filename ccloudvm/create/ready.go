@@ -109,6 +109,13 @@ func (c *creation) finish(ctx context.Context, g *guestos.Guest, result []byte) 
 			return err
 		}
 	}
+	if a := c.record.Agent(); a != nil && a.Package != "" {
+		c.phases.say(instance.PhaseNote, "installing %s", a.Package)
+		if err := guestos.InstallAgent(ctx, g, a.Name, a.Package); err != nil {
+			c.guest.shown = true
+			return err
+		}
+	}
 	if c.guest.begun {
 		if err := c.conclude(ctx, g); err != nil {
 			return err

@@ -41,7 +41,7 @@ func Resume(ctx context.Context, m *instance.Manager, name string, req state.Cre
 	case r.Complete:
 		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is already set up: there is nothing to resume"}
 	case req.Project != nil:
-		r.Request, r.Project.Granted = &req, req.Project.Granted
+		r.Request, r.Project.Granted, r.Project.Agent = &req, req.Project.Granted, req.Project.Agent
 	case r.Project != nil && r.Request != nil:
 		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " belongs to a project: continue with " + r.ResumeCommand()}
 	case r.Request == nil:

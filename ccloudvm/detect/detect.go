@@ -33,6 +33,7 @@ type Result struct {
 	Found bool     // the top directory has a manifest, manage.py, a Compose file or a site
 	// Incomplete is set if commands are left out until the user fixes what a note names.
 	Incomplete bool
+	Egress     []string // the sets of hosts with which the project can be set up
 }
 
 // A language is detected in each directory that has one of its manifests.
@@ -91,7 +92,7 @@ func Project(files fs.FS, o Options) (Result, error) {
 		d.need(devContainerCLI)
 	}
 	file, err := d.render()
-	return Result{File: file, Notes: d.notes, Found: found, Incomplete: d.incomplete}, err
+	return Result{File: file, Notes: d.notes, Found: found, Incomplete: d.incomplete, Egress: d.egressSets()}, err
 }
 
 // detect fills in the plan, and reports whether the directory is a site without a manifest.

@@ -3,6 +3,8 @@ package detect
 import (
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
 )
 
 // setsOfTools has the egress sets from which a tool and its packages come, besides baseSets.
@@ -29,11 +31,26 @@ var baseSets = []string{"@debian", "@mise", "@npm"}
 
 // egressSets returns the allow-list with which the project can be set up.
 func (p *plan) egressSets() []string {
-	more := slices.Clone(p.sets)
+	tools := ccloudvm.Tools{}
 	for _, r := range p.requirements {
-		more = append(more, strings.Fields(setsOfTools[r.tool])...)
+		tools[r.tool] = ""
 	}
-	for _, name := range p.packages {
+	return EgressSets(ccloudvm.Spec{Tools: tools, Packages: p.packages}, p.sets)
+}
+
+// EgressSets returns the sets from which a spec's system, tools and packages come, and more.
+func EgressSets(spec ccloudvm.Spec, more []string) []string {
+	more = slices.Clone(more)
+	if strings.Contains(spec.BaseImageURL, "ubuntu") {
+		more = append(more, "@ubuntu")
+	}
+	for tool := range spec.Tools {
+		more = append(more, strings.Fields(setsOfTools[tool])...)
+		if strings.HasPrefix(tool, "conda:") {
+			more = append(more, "@conda")
+		}
+	}
+	for _, name := range spec.Packages {
 		more = append(more, strings.Fields(setsOfPackages[name])...)
 	}
 	slices.Sort(more)

@@ -215,6 +215,12 @@ func (c *cloning) record(name string, fork bool) *state.Record {
 	withoutPrograms(&r)
 	if r.Project != nil {
 		r.Project = new(*r.Project)
+		if a := r.Agent(); a != nil && c.Throwaway == nil {
+			r.Project.Agent = new(*a)
+			r.Project.Agent.Named = true
+		} else {
+			r.Project.Agent = nil
+		}
 		local := r.Project.Localhost != nil && fork && c.Throwaway == nil
 		if r.Project.Dir, r.Project.DirID, r.Project.Localhost = "", "", nil; local {
 			r.Project.Localhost = forward.Localhost{} // it gets other ports there

@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -39,7 +41,9 @@ type Draft struct {
 func (m *Manager) Reserve(ctx context.Context, r *state.Record) (*Draft, error) {
 	r.SharePorts = state.SharePorts
 	namesake := r.Workload
-	if r.Project != nil {
+	if a := r.Agent(); a != nil {
+		namesake = a.Dir + "-" + strings.ReplaceAll(cmp.Or(a.Branch, "detached"), "/", "-")
+	} else if r.Project != nil {
 		namesake = r.Project.Dir + "-" + r.Project.Machine
 	}
 	return m.reserve(ctx, r, namesake, "create")

@@ -40,6 +40,7 @@ type VM struct {
 	ports    []int         // on which the new servers and containers listen
 
 	throwaway bool
+	forAgent  bool
 	install   *layer.Install // set if the VM is new, and its install commands are to be cached
 }
 
@@ -241,6 +242,9 @@ func (vm *VM) act(report guestos.UpReport, o Options) error {
 func (vm *VM) waysOn() string {
 	if vm.throwaway {
 		return "--keep keeps the VM after a failure"
+	}
+	if vm.forAgent {
+		return "the agent starts without the project's remaining commands"
 	}
 	connect := "connect"
 	if vm.DevContainer {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 )
@@ -17,7 +18,7 @@ func CheckoutToCopy(ctx context.Context, m *instance.Manager, dir string) (strin
 		return "", refuse(ccloudvm.ErrInvalid, "--copy needs git, and a checkout that the work can return to (%v): run `git init`, or leave --copy out", err)
 	}
 	if checkPlace(m, top) != nil {
-		return "", refuse(ccloudvm.ErrInvalid, "--copy would copy the checkout %s, which contains your home or ccloudvm's data: run `git init` in %s", top, dir)
+		return "", refuse(ccloudvm.ErrInvalid, "the guest would get a copy of the checkout %s, which contains your home or ccloudvm's data: run `git init` in %s", top, dir)
 	}
 	return top, nil
 }
@@ -66,4 +67,28 @@ func (p *Project) followCopy(ctx context.Context, r *state.Record) (err error) {
 		err = p.m.RegisterRemote(ctx, r)
 	})
 	return cmp.Or(locked, err)
+}
+
+// sayHowCopyDiffers warns about what would surprise the user of a copy: uncommitted changes in a
+// new one, and another branch in an old one.
+func (p *Project) sayHowCopyDiffers(ctx context.Context, r *state.Record, isNew bool, o Options) {
+	if r.Copy == nil {
+		return
+	}
+	if isNew {
+		if gitcopy.HasUncommitted(ctx, p.copied) {
+			o.Say("warning: %s has your uncommitted changes. If it commits them, git merges its commits only after you have committed or stashed them; `ccloudvm agent` keeps them apart.", r.Name)
+		}
+		return
+	}
+	here, _ := gitcopy.Branch(ctx, p.copied)
+	_ = o.InGuest(ctx, r.Name, func(ctx context.Context, g *guestos.Guest) error { // the commands report a failure
+		ctx, cancel := context.WithTimeout(ctx, guestos.DefaultLimit)
+		defer cancel()
+		there, err := r.Copy.GuestBranch(ctx, g)
+		if err == nil && here != "" && there != here {
+			o.Say("warning: %s is on the branch %q, and this checkout is on %q. `ccloudvm agent` gives each branch its own VM, and so does `ccloudvm up` in a git worktree.", r.Name, cmp.Or(there, "HEAD"), here)
+		}
+		return nil
+	})
 }

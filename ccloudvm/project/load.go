@@ -34,7 +34,7 @@ type machine struct {
 
 // load reads and checks the file, and gets consent for all its machines. It changes nothing.
 func (p *Project) load(ctx context.Context, ask func([]string) error) ([]machine, error) {
-	g := &gate{dir: p.Dir, ask: ask}
+	g := &gate{dir: p.Dir, ask: ask, earlier: slices.Clone(p.granted)}
 	network := fmt.Sprintf("project-%.6x", sha256.Sum256([]byte(p.id+p.Dir)))
 	finder, ws := p.m.Workloads, p.m.Caller.Workspace(ctx)
 	detected := p.detectedDigest()

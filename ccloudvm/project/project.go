@@ -35,10 +35,12 @@ type Project struct {
 	id     string
 	m      *instance.Manager
 	vms    []*state.Record
-	former []string // VMs of an earlier directory at this path
+	agents []*state.Record // the VMs of coding agents, which are not among vms
+	former []string        // VMs of an earlier directory at this path
 
-	copied   string // the top of the checkout, if the VMs have a copy of it instead of a mount
-	detected []byte // stands in for a missing file
+	granted  []string // what the user has consented to for other VMs than vms
+	copied   string   // the top of the checkout, if the VMs have a copy of it instead of a mount
+	detected []byte   // stands in for a missing file
 	notes    []string
 }
 
@@ -89,12 +91,14 @@ func records(m *instance.Manager) (all []*state.Record, err error) {
 }
 
 func (p *Project) claim(all []*state.Record) {
-	p.vms, p.former = nil, nil
+	// A file system snapshot has the same identity, so it is a move only if the original is gone.
+	isOwn := func(dir, id string) bool { return id == p.id && (dir == p.Dir || identify(dir) != p.id) }
+	p.vms, p.agents, p.former = nil, nil, nil
 	for _, r := range all {
-		// A file system snapshot has the same identity, so it is a move only if the original is
-		// gone.
-		if link := r.Project; link.DirID == p.id && (link.Dir == p.Dir || identify(link.Dir) != p.id) {
+		if link := r.Project; isOwn(link.Dir, link.DirID) {
 			p.vms = append(p.vms, r)
+		} else if a := link.Agent; a != nil && isOwn(a.Dir, a.DirID) {
+			p.agents = append(p.agents, r)
 		} else if link.Dir == p.Dir {
 			p.former = append(p.former, r.Name)
 		}
@@ -123,7 +127,8 @@ func (p *Project) vm(machine string) *state.Record {
 	return nil
 }
 
-// Names returns the names of the project's VMs. It is an error if there are none.
+// Names returns the names of the project's VMs, or else that of the agent's VM for the branch. It
+// is an error if there are none.
 func (p *Project) Names() (names []string, err error) {
 	for _, r := range p.vms {
 		names = append(names, r.Name)
@@ -133,6 +138,13 @@ func (p *Project) Names() (names []string, err error) {
 	}
 	if len(names) > 0 {
 		return names, nil
+	}
+	if len(p.agents) > 0 {
+		now, _ := findWorkTree(p.Dir).identify()
+		if r := p.AgentVM(strings.TrimPrefix(now.branch, "refs/heads/"), ""); r != nil {
+			return []string{r.Name}, nil
+		}
+		return nil, refuse(ccloudvm.ErrNotFound, "the project in %s has only the VMs of agents: name one that `ccloudvm agent` lists, or create its own with `ccloudvm up`", p.Dir)
 	}
 	if err := p.unreadable(); err != nil {
 		return nil, refuse(ccloudvm.ErrState, "cannot tell whether the project in %s has a VM: %v", p.Dir, err)

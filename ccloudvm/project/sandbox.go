@@ -108,7 +108,7 @@ func (p *Project) askEgress(machines []machine, previous ccloudvm.Egress, next i
 		if entry == ccloudvm.EgressAny {
 			requests = append(requests, "remove the egress allow-list")
 		} else {
-			requests = append(requests, fmt.Sprintf("add %q to the egress allow-list", entry))
+			requests = append(requests, allowRequest(entry))
 		}
 	}
 	if len(requests) == 0 {
@@ -116,6 +116,8 @@ func (p *Project) askEgress(machines []machine, previous ccloudvm.Egress, next i
 	}
 	return o.Ask(requests)
 }
+
+func allowRequest(entry string) string { return fmt.Sprintf("add %q to the egress allow-list", entry) }
 
 // previousSandbox returns the project's stored allow-list. If it has none, it returns that of the
 // nearest enclosing project, whose guest could have written the project file.

@@ -56,19 +56,11 @@ func limited(ctx context.Context, what string) (context.Context, context.CancelF
 // Up makes the project's VMs run as its file says, and then runs their commands. After an
 // interruption or a failure, another call continues.
 func (p *Project) Up(ctx context.Context, o Options) ([]VM, error) {
-	if _, err := p.m.Caller.Settings(); err != nil {
-		return nil, err
-	}
-	lock, err := p.lock(ctx, o)
+	lock, err := p.lockAndClaim(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	defer lock.Close()
-	all, err := records(p.m)
-	if err != nil {
-		return nil, err
-	}
-	p.claim(all)
 	if err := p.adopt(o.Adopt); err != nil {
 		return nil, err
 	}
@@ -101,6 +93,7 @@ func (p *Project) Up(ctx context.Context, o Options) ([]VM, error) {
 			return nil, err
 		}
 		vms = append(vms, vm)
+		p.sayHowCopyDiffers(ctx, r, p.vm(m.Name) == nil, o)
 		if m.Name != "" {
 			hosts = append(hosts, fmt.Sprint(r.Networks[m.link.Network], " ", m.Name))
 		}
@@ -124,6 +117,23 @@ func (p *Project) withDiskAdvice(ctx context.Context, name string, err error) er
 	return errors.Join(err, p.m.CheckSpace(ctx, name))
 }
 
+// lockAndClaim is lock, after which it reads the project's VMs again.
+func (p *Project) lockAndClaim(ctx context.Context, o Options) (*flock.Flock, error) {
+	if _, err := p.m.Caller.Settings(); err != nil {
+		return nil, err
+	}
+	lock, err := p.lock(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	all, err := records(p.m)
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	p.claim(all)
+	return lock, nil
+}
+
 // lock waits until no other up works on the directory.
 func (p *Project) lock(ctx context.Context, o Options) (*flock.Flock, error) {
 	if err := os.MkdirAll(filepath.Dir(p.lockFile()), 0o700); err != nil {
@@ -136,7 +146,7 @@ func (p *Project) lock(ctx context.Context, o Options) (*flock.Flock, error) {
 	if locked, _ := lock.TryLock(); locked {
 		return lock, nil
 	}
-	o.Say("Waiting for another `ccloudvm up` in %s.", p.Dir)
+	o.Say("Waiting for another `ccloudvm up` or `ccloudvm agent` in %s.", p.Dir)
 	ctx, cancel := limited(ctx, "the other `ccloudvm up`")
 	defer cancel()
 	if _, err := lock.TryLockContext(ctx, 100*time.Millisecond); err != nil {

@@ -155,7 +155,7 @@ func (p *Project) change(ctx context.Context, r *state.Record, m machine, o Opti
 		return err
 	}
 	switch suspended := i.State == ccloudvm.StateSuspended; {
-	case suspended && r.Project.Dir != p.Dir:
+	case suspended && r.Project.Dir != m.link.Dir:
 		err = refuse(ccloudvm.ErrState, "%s was suspended in %s: move the project back and run `ccloudvm down`, or discard its memory with `ccloudvm quit %[1]s`", r.Name, r.Project.Dir)
 	case needsRestart(from, to) && i.State != ccloudvm.StateStopped:
 		err = stop()

@@ -44,6 +44,8 @@ type Project struct {
 	Pending bool `json:"pending,omitempty"`
 	// Retooled is set once the tools have differed from those of the set-up.
 	Retooled bool `json:"retooled,omitempty"`
+	// Agent is nil unless `ccloudvm agent` made the instance. Dir is empty then.
+	Agent *Agent `json:"agent,omitempty"`
 	// Starting is set until a start by `ccloudvm up` has succeeded.
 	Starting bool `json:"starting,omitempty"`
 }

@@ -27,8 +27,9 @@ import (
 // copied directories. Version 6 added other architectures, which it would boot as amd64. Version 7
 // added tools, localhost forwards and dev containers, which it would drop from the record.
 // Version 8 added secrets, copies and throw-away VMs, which it would drop as well.
-// Version 9 added the ports of services, which it would forward.
-const recordVersion = 9
+// Version 9 added the ports of services, which it would forward. Version 10 added coding agents,
+// which it would drop.
+const recordVersion = 10
 
 // Record is the stored configuration of an instance.
 type Record struct {
@@ -127,6 +128,8 @@ func (l Layout) Load(name string) (*Record, error) {
 // Save writes a record in the oldest version that can hold it.
 func (l Layout) Save(r *Record) error {
 	switch p := r.Project; {
+	case r.Agent() != nil:
+		r.Version = 10
 	case p != nil && len(p.ServicePorts) > 0:
 		r.Version = 9
 	case r.Throwaway != nil || r.Copy != nil || len(r.Secrets) > 0:

@@ -129,7 +129,9 @@ func WaysOut(r *Record) string {
 
 // ResumeCommand names the command that continues the instance's creation.
 func (r *Record) ResumeCommand() string {
-	if r.Project != nil {
+	if a := r.Agent(); a != nil {
+		return "`ccloudvm agent " + r.Name + "` in " + a.Dir
+	} else if r.Project != nil {
 		return "`ccloudvm up` in " + r.Project.Dir
 	}
 	return fmt.Sprintf("`ccloudvm create --resume %s`", r.Name)

@@ -124,6 +124,8 @@ func all(guests arch.Arch) []Need {
 		Need{Name: "sudo", Why: "runs the commands of the manual in tests", For: Tests}.names("sudo", "sudo", "sudo"),
 		Need{Name: "curl", Why: "requests the sites of the guides in tests", For: Tests}.names("curl", "curl", "curl"),
 		Need{Name: "git-lfs", Why: "stores large files in the tests of ccloudvm --copy", For: Tests}.names("git-lfs", "git-lfs", "git-lfs"),
+		Need{Name: "tmux", Why: "is the terminal in the tests of ccloudvm agent", For: Tests}.names("tmux", "tmux", "tmux"),
+		Need{Name: "socat", Why: "relays ports into a network namespace in those tests", For: Tests}.names("socat", "socat", "socat"),
 		Need{Name: "zsh", Why: "is a login shell in tests", For: Tests}.names("zsh", "zsh", "zsh"),
 		Need{Name: "fish", Why: "is a login shell in tests", For: Tests}.names("fish", "fish", "fish"),
 		Need{Name: "ps", Why: "lists processes in tests", For: Tests}.names("procps", "procps-ng", "procps-ng"),
