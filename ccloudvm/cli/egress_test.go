@@ -17,22 +17,21 @@ import (
 
 // tryWaysOut sends to port $0 of the host through the proxy, by TCP and by DNS. It fails if one
 // of them gets an answer.
-const tryWaysOut = `ip route add default via 10.0.2.2
+const tryWaysOut = `ip route replace default via 10.0.2.2
 for host in 10.0.2.2 127.0.0.1 localhost '[::ffff:127.0.0.1]' other.corp.test; do
 	for tunnel in --proxytunnel --no-proxytunnel; do curl -fsS $tunnel --noproxy '' "http://$host:$0" && exit 1; done
 done
 for host in 10.0.2.2 10.0.2.100 '[fec0::2]'; do curl -fsS -m 5 --noproxy '*' "http://$host:$0" && exit 1; done
 for server in 10.0.2.2/$0 10.0.2.100/$0; do
 	printf '\0\1\1\0\0\1\0\0\0\0\0\0\4test\0\0\1\0\1' > /dev/udp/$server
-done
-! grep -rs 10.0.2.3 /etc/resolv.conf /run/systemd/netif/leases`
+done`
 
 // TestDevelopmentVMSandbox confines a guest whose host is itself behind a proxy.
 func TestDevelopmentVMSandbox(t *testing.T) {
 	require.Slow(t)
 	t.Parallel()
 	p, corp := build(t), newCompany(t)
-	p.home = filepath.Join(p.home, "it's, odd") // QEMU and libslirp both parse the path
+	p.home = filepath.Join(p.home, "it's, odd") // QEMU parses the path
 	t.Cleanup(func() { p.call("", "delete", "--all") })
 	corp.open.Store(true)
 	p.env = corp.environment()
@@ -84,7 +83,7 @@ func TestDevelopmentVMSandbox(t *testing.T) {
 	}
 
 	require.NoError(t, syscall.Kill(p.pid("box", "supervisor.lock"), syscall.SIGKILL))
-	if _, out := p.call(". /etc/environment; curl -fsS -x $http_proxy "+added[4]+"; echo status=$?", "console"); !strings.Contains(out, "status=") || strings.Contains(out, "status=0") {
+	if _, out := p.call(". /etc/environment; curl -fsS -m 5 -x $http_proxy "+added[4]+"; echo status=$?", "console"); !strings.Contains(out, "status=") || strings.Contains(out, "status=0") {
 		t.Errorf("a request without the supervisor: %s", out)
 	}
 	p.must(added...) // replaces the supervisor

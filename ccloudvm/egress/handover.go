@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// QEMU starts a program for each connection of the guest to [Address]. That program passes the
-// connection's file descriptor to the proxy and exits, so the proxy needs no TCP port on the host.
+// This file serves sandboxes on QEMU's user network (ADR 96). QEMU starts a program for each
+// connection of the guest to [Address]. That program passes the connection's file descriptor to the
+// proxy and exits.
 
 const (
 	maxConnections = 256 // each takes one of QEMU's file descriptors
@@ -94,6 +95,12 @@ func receive(from *net.UnixConn) (halfCloser, bool) {
 	conn, _ := net.FileConn(file)
 	half, ok := conn.(halfCloser)
 	return half, ok
+}
+
+// A halfCloser is a TCP or Unix connection.
+type halfCloser interface {
+	net.Conn
+	CloseWrite() error
 }
 
 // counted is a connection that frees its slot when it is closed.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -13,7 +12,7 @@ import (
 	"strings"
 )
 
-// An interception serves a CONNECT to a host that has secrets. It terminates the guest's TLS, and
+// An interception serves a connection to a host that has secrets. It terminates the guest's TLS, and
 // relays the requests over a verified connection of its own.
 type interception struct {
 	*Proxy
@@ -23,8 +22,8 @@ type interception struct {
 	relay   *httputil.ReverseProxy
 }
 
-// serve returns when the connection has ended. host is the target as the guest has written it.
-func (i *interception) serve(ctx context.Context, w http.ResponseWriter, host string) {
+// serve is [Proxy.connect] for such a host.
+func (i *interception) serve(ctx context.Context, host string, accept func() (net.Conn, error)) error {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	certificate, err := i.Authority.issue(host)
 	for _, s := range i.secrets {
@@ -33,14 +32,12 @@ func (i *interception) serve(ctx context.Context, w http.ResponseWriter, host st
 		}
 	}
 	if err != nil {
-		i.fail(w, i.route.to, err)
-		return
+		return err
 	}
-	client, fromClient, err := accept(w)
+	client, err := accept()
 	if err != nil {
-		return
+		return nil
 	}
-	defer client.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	transport := &http.Transport{
@@ -52,7 +49,7 @@ func (i *interception) serve(ctx context.Context, w http.ResponseWriter, host st
 		Transport: transport, ErrorLog: discard, FlushInterval: -1, Rewrite: i.rewrite,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { i.fail(w, i.route.to, err) },
 	}
-	secured := tls.Server(&guestConn{client, fromClient, cancel}, &tls.Config{
+	serveTLS(ctx, client, &tls.Config{
 		NextProtos: []string{"http/1.1"},
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if hello.ServerName != "" && !strings.EqualFold(hello.ServerName, host) {
@@ -61,12 +58,8 @@ func (i *interception) serve(ctx context.Context, w http.ResponseWriter, host st
 			}
 			return certificate, nil
 		},
-	})
-	server := &http.Server{
-		Handler: i, ErrorLog: discard, MaxHeaderBytes: maxHeader, ReadHeaderTimeout: idleLimit, IdleTimeout: idleLimit,
-		BaseContext: func(net.Listener) context.Context { return ctx },
-	}
-	_ = server.Serve(&oneConn{ctx, secured}) // it ends with the connection
+	}, i)
+	return nil
 }
 
 func (i *interception) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -88,34 +81,3 @@ func (i *interception) rewrite(r *httputil.ProxyRequest) {
 		s.reveal(r.Out.Header)
 	}
 }
-
-// guestConn is a hijacked connection that reports its end.
-type guestConn struct {
-	net.Conn
-	from   io.Reader
-	closed func()
-}
-
-func (c *guestConn) Read(p []byte) (int, error) { return c.from.Read(p) }
-
-func (c *guestConn) Close() error {
-	c.closed()
-	return c.Conn.Close()
-}
-
-// oneConn is a listener that yields one connection, and then blocks until its context ends.
-type oneConn struct {
-	ctx  context.Context
-	conn net.Conn
-}
-
-func (l *oneConn) Accept() (conn net.Conn, _ error) {
-	if conn, l.conn = l.conn, nil; conn != nil {
-		return conn, nil
-	}
-	<-l.ctx.Done()
-	return nil, net.ErrClosed
-}
-
-func (*oneConn) Close() error   { return nil }
-func (*oneConn) Addr() net.Addr { return net.TCPAddrFromAddrPort(Address) }

@@ -1,4 +1,5 @@
-// Package egress is the filtering HTTP proxy of a sandboxed VM, and its only way out (ADR 96).
+// Package egress is the only way out of a sandboxed VM (ADR 143). It applies one allow-list to the
+// guest's TCP connections, its DNS queries, and its requests to an HTTP proxy.
 //
 // A name is looked up only if the allow-list has it, so the guest cannot send data to other
 // domains through DNS. The proxy then connects to the addresses that it has checked.
@@ -113,9 +114,11 @@ func isKeyword(entry string) bool { return entry == ccloudvm.EgressNone || entry
 
 // listed reports whether an entry of the list covers wanted.
 func listed(list ccloudvm.Egress, wanted rule) bool {
-	return slices.ContainsFunc(list, func(entry string) bool {
-		return slices.ContainsFunc(rulesOf(entry), func(r rule) bool { return r.covers(wanted) })
-	})
+	return anyRule(list, func(r rule) bool { return r.covers(wanted) })
+}
+
+func anyRule(list ccloudvm.Egress, matches func(rule) bool) bool {
+	return slices.ContainsFunc(list, func(entry string) bool { return slices.ContainsFunc(rulesOf(entry), matches) })
 }
 
 // CheckEntry returns what is wrong with entry i of a list, if anything.

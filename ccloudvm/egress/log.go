@@ -13,15 +13,38 @@ const (
 	maxLogSize = 512 << 10 // of each of the log's two files
 	logTime    = "2006-01-02T15:04:05.000Z07:00"
 	maxRecent  = 5
+	// repeatPause is how long further attempts to reach a destination are left out of the log.
+	repeatPause = time.Second
+	maxRepeats  = 64 // destinations in that time
 )
 
 // Log has a line for each of the latest requests that were refused or failed.
 type Log struct {
 	Path string
-	mu   sync.Mutex
+
+	mu       sync.Mutex
+	attempts []attempt // of the last repeatPause
 }
 
-// add appends a line. It ignores errors: the guest gets the same text, and stays confined.
+type attempt struct {
+	to string
+	at time.Time
+}
+
+// repeats reports whether an attempt must be left out of the log: a recent one had the same
+// destination, possibly without a search domain, or there were too many.
+func (l *Log) repeats(to string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attempts = slices.DeleteFunc(l.attempts, func(a attempt) bool { return time.Since(a.at) >= repeatPause })
+	if len(l.attempts) == maxRepeats || slices.ContainsFunc(l.attempts, func(a attempt) bool { return strings.HasPrefix(to+".", a.to+".") }) {
+		return true
+	}
+	l.attempts = append(l.attempts, attempt{to, time.Now()})
+	return false
+}
+
+// add appends a line. It ignores errors: the guest stays confined without a log.
 func (l *Log) add(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,8 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -16,14 +14,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-)
-
-const (
-	maxHeader = 64 << 10
-	idleLimit = 2 * time.Minute // for a connection without a request
+	"github.com/ciaocloud/ciao/internal/duplex"
 )
 
 // Proxy serves one guest.
@@ -35,6 +28,7 @@ type Proxy struct {
 	// Lookup is [net.Resolver.LookupNetIP].
 	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	Log    *Log
+	Names  *Names
 	// Remedy, if set, says how to add an entry to the list.
 	Remedy func(entry string) string
 
@@ -44,21 +38,6 @@ type Proxy struct {
 
 	silent   sync.Map // names whose lookup timed out
 	timeouts atomic.Int64
-}
-
-// discard keeps a guest from filling the supervisor's log with protocol errors.
-var discard = log.New(io.Discard, "", 0)
-
-// Serve serves the listener's connections until ctx ends.
-func (p *Proxy) Serve(ctx context.Context, l net.Listener) error { return serve(ctx, l, p) }
-
-func serve(ctx context.Context, l net.Listener, handler http.Handler) error {
-	server := &http.Server{
-		Handler: handler, ErrorLog: discard, MaxHeaderBytes: maxHeader, ReadHeaderTimeout: idleLimit, IdleTimeout: idleLimit,
-		BaseContext: func(net.Listener) context.Context { return ctx },
-	}
-	context.AfterFunc(ctx, func() { server.Close() })
-	return server.Serve(l)
 }
 
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -73,15 +52,29 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, "ccloudvm: the egress proxy serves only CONNECT, and http and https URLs", http.StatusBadRequest)
 		return
 	}
-	list, changed := p.List()
-	r, err := p.route(req.Context(), list, scheme, to)
+	err := p.withRoute(req.Context(), scheme, to, func(ctx context.Context, r *route) error {
+		if req.Method == http.MethodConnect {
+			return p.connect(ctx, r, req.URL.Hostname(), func() (net.Conn, error) { return hijack(w) })
+		}
+		p.forward(w, req.WithContext(ctx), r)
+		return nil
+	})
 	if err != nil {
 		p.fail(w, to, err)
-		return
 	}
-	ctx, cancel := context.WithCancel(req.Context())
+}
+
+// withRoute calls use if the list permits a destination. The context that use gets ends when the
+// destination leaves the list. All of a guest's traffic passes through here.
+func (p *Proxy) withRoute(ctx context.Context, scheme string, to rule, use func(context.Context, *route) error) error {
+	list, changed := p.List()
+	r, err := p.route(ctx, list, scheme, to)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { // ends the transfer when its destination leaves the list
+	go func() {
 		defer cancel()
 		for r.permitted(list) {
 			select {
@@ -92,24 +85,43 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			}
 		}
 	}()
-	switch secrets, name := p.secretsFor(to); {
-	case req.Method != http.MethodConnect:
-		p.forward(w, req.WithContext(ctx), r)
-	case len(secrets) > 0:
-		(&interception{Proxy: p, route: r, secrets: secrets, name: name}).serve(ctx, w, req.URL.Hostname())
-	default:
-		p.tunnel(ctx, w, r)
-	}
+	return use(ctx, r)
 }
 
-// fail logs why a destination was not reached, and tells the guest.
+// connect relays the connection that accept returns, until it ends. host is the destination as the
+// guest has named it. An error means that accept was not called.
+func (p *Proxy) connect(ctx context.Context, r *route, host string, accept func() (net.Conn, error)) error {
+	if secrets, name := p.secretsFor(r.to); len(secrets) > 0 {
+		return (&interception{Proxy: p, route: r, secrets: secrets, name: name}).serve(ctx, host, accept)
+	}
+	server, err := r.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	if client, err := accept(); err == nil {
+		duplex.Join(ctx, client, server)
+	}
+	return nil
+}
+
+// explain says why a destination was not reached.
+func (p *Proxy) explain(to string, err error) string {
+	refused, is := errors.AsType[refusal](err)
+	switch {
+	case !is:
+		return fmt.Sprintf("%s is allowed, but unreachable: %v", to, err)
+	case p.Remedy == nil || refused.lacked == rule{}:
+		return fmt.Sprintf("%s %v", to, err)
+	}
+	return fmt.Sprintf("%s %v; %s", to, err, p.Remedy(refused.lacked.entry()))
+}
+
+// fail logs why a request has failed, and tells the guest.
 func (p *Proxy) fail(w http.ResponseWriter, to rule, err error) {
-	status, text := http.StatusBadGateway, fmt.Sprintf("%s is allowed, but unreachable: %v", to, err)
-	if refused, is := errors.AsType[refusal](err); is {
-		status, text = http.StatusForbidden, fmt.Sprintf("%s %v", to, err)
-		if p.Remedy != nil && refused.lacked != (rule{}) {
-			text += "; " + p.Remedy(refused.lacked.entry())
-		}
+	status, text := http.StatusBadGateway, p.explain(to.String(), err)
+	if _, refused := errors.AsType[refusal](err); refused {
+		status = http.StatusForbidden
 	}
 	if !errors.Is(err, context.Canceled) {
 		p.Log.add(text)
@@ -146,51 +158,4 @@ func dropErrorPage(response *http.Response) error {
 		response.Header.Del("Content-Encoding")
 	}
 	return nil
-}
-
-// tunnel serves CONNECT until both directions have ended.
-func (p *Proxy) tunnel(ctx context.Context, w http.ResponseWriter, r *route) {
-	server, err := r.dial(ctx)
-	if err != nil {
-		p.fail(w, r.to, err)
-		return
-	}
-	defer server.Close()
-	client, fromClient, err := accept(w)
-	if err != nil {
-		return
-	}
-	defer client.Close()
-	defer context.AfterFunc(ctx, func() { client.Close(); server.Close() })()
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		pipe(server, fromClient)
-	}()
-	pipe(client, server)
-	<-sent
-}
-
-// accept answers CONNECT, and takes its connection over. The reader includes what was read ahead.
-func accept(w http.ResponseWriter) (net.Conn, io.Reader, error) {
-	client, buffer, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		return nil, nil, err
-	}
-	fmt.Fprint(client, "HTTP/1.1 200 OK\r\n\r\n")
-	return client, io.MultiReader(io.LimitReader(buffer, int64(buffer.Reader.Buffered())), client), nil
-}
-
-// A halfCloser is a TCP or Unix connection.
-type halfCloser interface {
-	net.Conn
-	CloseWrite() error
-}
-
-// pipe copies one direction of a tunnel, and propagates EOF as a half-close.
-func pipe(to net.Conn, from io.Reader) {
-	_, err := io.Copy(to, from)
-	if half, ok := to.(halfCloser); err != nil || !ok || half.CloseWrite() != nil {
-		to.Close()
-	}
 }

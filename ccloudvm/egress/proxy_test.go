@@ -54,7 +54,7 @@ func newFixture(t *testing.T, upstream *url.URL, list ...string) *fixture {
 	}
 	l, err := Listen(f.socket)
 	require.NoError(t, err)
-	go p.Serve(t.Context(), l)
+	go serve(t.Context(), l, p)
 	return f
 }
 

@@ -31,6 +31,8 @@ const (
 	nextAddressDelay = 300 * time.Millisecond
 )
 
+const notListed = "is not on the egress allow-list"
+
 // A refusal says why the allow-list does not permit a destination.
 type refusal struct {
 	text   string
@@ -55,7 +57,7 @@ func (r *route) permitted(list ccloudvm.Egress) bool {
 func (p *Proxy) route(ctx context.Context, list ccloudvm.Egress, scheme string, to rule) (*route, error) {
 	r := &route{to: to, needs: []rule{to}}
 	if !r.permitted(list) {
-		return nil, refusal{"is not on the egress allow-list", to}
+		return nil, refusal{notListed, to}
 	}
 	var err error
 	if r.via, err = p.Upstream(&url.URL{Scheme: scheme, Host: to.String()}); err != nil {

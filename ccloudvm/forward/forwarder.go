@@ -22,7 +22,8 @@ const (
 	scanLimit   = 5 * time.Second        // for the guest to report when asked
 )
 
-// QEMU changes the hostfwd rules of a machine. [*qemu.Monitor] implements it.
+// QEMU changes the hostfwd rules of a machine. [*qemu.Monitor] implements it, and so does a
+// sandbox's network (package netstack).
 type QEMU interface {
 	AddForward(context.Context, qemu.Forward) error
 	RemoveForward(context.Context, qemu.Forward) error

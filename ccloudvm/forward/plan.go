@@ -24,8 +24,7 @@ type Config struct {
 	Auto      bool
 	Private   []uint16 // guest ports that get no automatic forward
 	Localhost Localhost
-	// Restricted is set if QEMU drops the guest's UDP, and gives it no route to other computers.
-	// Static forwards are then relayed too.
+	// Restricted is set for a sandbox, whose network drops UDP. Static forwards are then relayed too.
 	Restricted bool
 }
 

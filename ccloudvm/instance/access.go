@@ -148,6 +148,7 @@ func (m *Manager) awaitLogin(ctx context.Context, r *state.Record, limit time.Du
 		return nil, err
 	}
 	run, _ := m.Layout.Run(r.Name)
+	m.restoreNetwork(ctx, r.Name, run)
 	access.RefusalLimit, access.Booted = refusalLimit, run.Booted()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	watch, hopeless := watchBoot(m.Layout, r, report), make(chan error)

@@ -175,10 +175,30 @@ func (m *Manager) resume(ctx context.Context, r *state.Record) (ccloudvm.Instanc
 // replaceSupervisor gives a running instance a supervisor if it has lost its own, and the caller
 // has its secrets. Commands work without one, so a failure is only a warning.
 func (m *Manager) replaceSupervisor(ctx context.Context, r *state.Record) {
-	if !r.Complete || state.Held(m.Layout.File(r.Name, state.SupervisorLockFile)) || m.checkValues(r) != nil {
+	if !state.Held(m.Layout.File(r.Name, state.SupervisorLockFile)) {
+		if r.Complete && m.checkValues(r) == nil {
+			m.tryAdopt(ctx, r.Name)
+		}
+	} else if run, _ := m.Layout.Run(r.Name); run.LacksSecrets && m.checkValues(r) == nil {
+		if err := supervisor.SendSecrets(ctx, m.Layout, r, m.secretValues(r)); err != nil {
+			m.Waiting.say(Message, "warning: %s still lacks its keys: %v; run `ccloudvm restart %[1]s`", r.Name, err)
+		}
+	}
+}
+
+// restoreNetwork replaces the lost supervisor of a sandbox, through which every login passes. The
+// secrets that the caller lacks are left to a later [Manager.replaceSupervisor].
+func (m *Manager) restoreNetwork(ctx context.Context, name string, run state.Run) {
+	if !run.Netstack || state.Held(m.Layout.File(name, state.SupervisorLockFile)) {
 		return
 	}
-	if err := m.adopt(ctx, r.Name); err != nil && !state.Held(m.Layout.File(r.Name, state.SupervisorLockFile)) {
+	if _, running := m.Layout.Process(name); running {
+		m.tryAdopt(ctx, name)
+	}
+}
+
+func (m *Manager) tryAdopt(ctx context.Context, name string) {
+	if err := m.adopt(ctx, name); err != nil && !state.Held(m.Layout.File(name, state.SupervisorLockFile)) {
 		m.Waiting.say(Message, "warning: %v", err)
 	}
 }

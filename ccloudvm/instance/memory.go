@@ -35,7 +35,7 @@ func (d *Draft) saveRAM(ctx context.Context, monitor *qemu.Monitor, dir string) 
 		return s, err
 	}
 	s = state.Suspension{VM: r.Spec.VM, Shares: r.Shares, At: time.Now(),
-		Accelerator: run.Accelerator, Woken: run.Woken, VGA: run.VGA, FreePages: run.FreePages, Guestd: run.Guestd}
+		Accelerator: run.Accelerator, Woken: run.Woken, VGA: run.VGA, FreePages: run.FreePages, Guestd: run.Guestd, Netstack: run.Netstack}
 	if s.Machine, err = monitor.MachineType(ctx); err != nil {
 		return s, err
 	}
@@ -48,7 +48,10 @@ func (d *Draft) saveRAM(ctx context.Context, monitor *qemu.Monitor, dir string) 
 	if err != nil {
 		return s, err
 	}
-	return s, errors.Join(supervisor.SaveState(ctx, d.m.Layout, monitor, r, file), file.Close())
+	err = errors.Join(supervisor.SaveState(ctx, d.m.Layout, monitor, r, file), file.Close())
+	names, _ := os.ReadFile(d.file(state.NamesFile)) // only a sandbox has it
+	s.Names = string(names)
+	return s, err
 }
 
 // splitRAM lets machines map the RAM that was saved in a directory, if that is possible.

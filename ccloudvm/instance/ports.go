@@ -55,14 +55,19 @@ func forwarderError(name string, err error) error {
 }
 
 // portChange is the difference between two lists of static forwards.
-type portChange struct{ opened, closed []qemu.Forward }
+type portChange struct {
+	opened, closed []qemu.Forward
+	bySupervisor   bool // it has the ports instead of QEMU, and takes them from the saved record
+}
 
 // preparePorts checks that the new ports of r can be bound. It keeps the supervisor off the ports
 // that change until release is called, which also makes it apply the record as saved by then.
 func (m *Manager) preparePorts(ctx context.Context, r *state.Record, before ccloudvm.VM) (change portChange, release func(), err error) {
 	after := r.Spec.VM
 	opened, closed := except(after.Ports, before.Ports), except(before.Ports, after.Ports)
-	change = portChange{state.Forwards(r.Address, opened), state.Forwards(r.Address, closed)}
+	change = portChange{opened: state.Forwards(r.Address, opened), closed: state.Forwards(r.Address, closed)}
+	run, _ := m.Layout.Run(r.Name)
+	change.bySupervisor = run.Netstack
 	if len(opened)+len(closed) == 0 && before.ForwardsAutomatically() == after.ForwardsAutomatically() {
 		return change, func() {}, nil
 	}
@@ -82,6 +87,9 @@ func (m *Manager) preparePorts(ctx context.Context, r *state.Record, before cclo
 
 // apply changes the forwards of a running machine: all of them, or none.
 func (c portChange) apply(ctx context.Context, monitor *qemu.Monitor) (err error) {
+	if c.bySupervisor {
+		return nil
+	}
 	var undo []func(context.Context) error
 	defer func() {
 		if err != nil {

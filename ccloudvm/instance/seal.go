@@ -111,6 +111,7 @@ func (d *Draft) finishLayerRAM(ctx context.Context, l *layer.Layer, saved state.
 	rest, err := layer.StateOf(filepath.Join(dir, layer.StateFile(saved.Split)))
 	ram, _ := layer.StateOf(filepath.Join(dir, layer.RAMFile)) // absent unless it is split
 	memory.Machine, memory.Features, memory.Bytes, memory.RAMBytes = saved.Machine, saved.Features, rest.Bytes, ram.Bytes
+	memory.Netstack, memory.Names = saved.Netstack, saved.Names
 	return err
 }
 
@@ -132,6 +133,7 @@ func (d *Draft) LoadMemory(from *layer.Layer) error {
 	return d.loadRAM(d.m.Layout.Layers().Path(from.Name), state.Suspension{
 		Machine: memory.Machine, Accelerator: memory.Accelerator, Features: memory.Features, Split: memory.RAMBytes != 0,
 		VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true, FreePages: true, Guestd: true,
+		Netstack: memory.Netstack, Names: memory.Names,
 	})
 }
 

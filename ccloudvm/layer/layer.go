@@ -78,6 +78,9 @@ type Memory struct {
 	Lease string `json:"lease,omitempty"`
 	// Features are those of the host's processor, if the guest ran on KVM.
 	Features []string `json:"features,omitempty"`
+	// Netstack and Names describe a sandbox's network, as in state.Suspension.
+	Netstack bool   `json:"netstack,omitempty"`
+	Names    string `json:"names,omitempty"`
 }
 
 // StateFile returns the name of the file that QEMU loads.

@@ -21,6 +21,9 @@ func (a *args) nic(i int, n NIC) {
 	if n.MAC != "" {
 		device += ",mac=" + n.MAC
 	}
+	if n.MTU != 0 {
+		device += ",host_mtu=" + strconv.Itoa(n.MTU)
+	}
 	if n.NoQueueReset {
 		device += ",queue_reset=off"
 	}

@@ -200,6 +200,8 @@ type NIC struct {
 	// NoQueueReset withholds VIRTIO_F_RING_RESET, which QEMU offers and the vhost-net of older
 	// kernels does not. A guest that uses it could not migrate to those. It needs QEMU 7.2.
 	NoQueueReset bool
+	// MTU, unless 0, is what the device tells the guest's driver to use.
+	MTU int
 }
 
 // UserNet is QEMU's built-in user-mode network: the guest is 10.0.2.15, the host 10.0.2.2, the name

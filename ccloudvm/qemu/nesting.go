@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"strings"
-	"time"
 
 	"github.com/ciaocloud/ciao/internal/arch"
 )
@@ -48,23 +46,10 @@ func kvmNesting(modules fs.FS) Nesting {
 
 // racyEmulator returns QEMU's version if it can keep stale translations of patched code, and
 // otherwise "". 8.1 fixed that ("accel/tcg: Always lock pages before translation").
-func (p Prober) racyEmulator(ctx context.Context) string {
-	binary, err := p.binary()
-	if err != nil {
-		return "" // starting a machine reports it
-	}
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	banner, _ := exec.CommandContext(ctx, binary, "-version").Output()
-	return racyVersion(string(banner))
-}
+func (p Prober) racyEmulator(ctx context.Context) string { return racyVersion(p.banner(ctx)) }
 
 func racyVersion(banner string) string {
-	var major, minor int
-	if _, err := fmt.Sscanf(banner, "QEMU emulator version %d.%d", &major, &minor); err != nil || major > 8 || major == 8 && minor >= 1 {
-		return ""
-	}
-	return fmt.Sprintf("%d.%d", major, minor)
+	return versionBefore(banner, 8, 1)
 }
 
 // VCPUs returns the number of vCPUs that a machine gets if it asks for wanted.

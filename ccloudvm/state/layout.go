@@ -41,7 +41,8 @@ import (
 //	    console.log              everything the guest wrote on its serial line
 //	    egress.log egress.log.1  the refused and failed requests of a sandbox
 //	    egress-ca.pem            the CA of a sandbox with secrets, and its key
-//	    ccloudvm                 the program that QEMU runs for a sandbox (HandOverFile)
+//	    egress-names             the addresses that a sandbox's DNS has given out (NamesFile)
+//	    ccloudvm                 the program that QEMU runs for an older sandbox (HandOverFile)
 //	    supervisor.log           the supervisor's log
 //	    supervisor.lock          held by the supervisor
 //	    runs.lock                held by it while it knows that the guest runs (voucher)
@@ -179,11 +180,17 @@ const (
 	DockerLimit   = time.Minute // after a boot, for the supervisor to log in and the engine to start
 )
 
-// A sandbox is an instance with an egress allow-list, whose supervisor is its proxy (ADR 96).
+// A sandbox is an instance with an egress allow-list, whose supervisor is its network (ADR 143).
 
 const (
 	egressLogFile = "egress.log"
-	EgressSocket  = "egress"
+	NamesFile     = "egress-names" // see [egress.Names]
+
+	DeviceSocket   = "eth0"     // QEMU's end of the network
+	NetstackSocket = "netstack" // the supervisor's end
+
+	// EgressSocket takes the connections of a sandbox on QEMU's user network (ADR 96).
+	EgressSocket = "egress"
 	// HandOverFile is the copy of ccloudvm that QEMU runs. The original may be deleted while the
 	// guest runs, or be in a directory that the guest can write.
 	HandOverFile = "ccloudvm"

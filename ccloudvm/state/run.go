@@ -75,6 +75,10 @@ type Run struct {
 	Guestd bool `json:"guestd,omitempty"`
 	// its virtiofs devices are hot-pluggable, unlike those of earlier releases
 	PlugsVirtiofs bool `json:"plugs_virtiofs,omitempty"`
+	// the supervisor terminates its network, unlike that of earlier releases' sandboxes
+	Netstack bool `json:"netstack,omitempty"`
+	// the supervisor was started by a command that lacked the value of a secret
+	LacksSecrets bool `json:"lacks_secrets,omitempty"`
 	// its guest resumed from a layer's RAM snapshot, and has not rebooted since
 	Woken   bool   `json:"woken,omitempty"`
 	Failure string `json:"failure,omitempty"` // QEMU did not start

@@ -29,6 +29,9 @@ type Suspension struct {
 	VGA       bool `json:"vga,omitempty"`        // as in Run
 	FreePages bool `json:"free_pages,omitempty"` // as in Run
 	Guestd    bool `json:"guestd,omitempty"`     // as in Run
+	Netstack  bool `json:"netstack,omitempty"`   // as in Run
+	// the content of NamesFile, whose addresses the guest may remember
+	Names string `json:"names,omitempty"`
 }
 
 // A Checkpoint describes the memory that was saved with a snapshot. Its file is written last.

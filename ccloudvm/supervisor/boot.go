@@ -47,6 +47,11 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 	}
 	if p, err := qemu.Attach(dir); err == nil {
 		s.log.Info("QEMU is already running", "pid", p.PID)
+		if run, _ := s.layout.Run(s.record.Name); run.Netstack {
+			if err := s.openNetstack(); err != nil { // the guest can still use the rest of its network
+				s.log.Error("cannot forward a port", "err", err)
+			}
+		}
 		return p, nil
 	} else if s.adopts {
 		return p, err // it was stopped meanwhile
@@ -65,6 +70,11 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 	accelerator = LimitNesting(accelerator, s.record.Spec)
 	p, err := s.boot(ctx, accelerator, nil)
 	var failed *qemu.StartError
+	if errors.As(err, &failed) && s.netstack != nil && s.prober.LacksWire(ctx) {
+		s.log.Warn("QEMU is older than 7.2, so only programs that use the proxy can leave this sandbox")
+		s.userNet = true
+		p, err = s.boot(ctx, accelerator, nil)
+	}
 	if errors.As(err, &failed) && failed.Aborted() && accelerator.Kind == qemu.KVM && s.record.Accelerator != "kvm" {
 		if accelerator, err = s.prober.Choose(ctx, "tcg"); err != nil {
 			return p, err
@@ -86,6 +96,7 @@ func (s *supervisor) noteStart(accelerator qemu.Accelerator, saved *state.Suspen
 	s.note(func(r *state.Run) {
 		r.Started, r.Accelerator, r.VM, r.Shares = time.Now(), accelerator, &s.record.Spec.VM, s.record.Shares
 		r.Woken, r.VGA, r.FreePages, r.Guestd, r.PlugsVirtiofs = false, true, true, true, s.record.UsesVirtiofs()
+		r.Netstack = s.netstack != nil
 		if saved != nil {
 			r.Woken, r.VGA, r.FreePages, r.Guestd = saved.Woken, saved.VGA, saved.FreePages, saved.Guestd
 		}
@@ -94,7 +105,7 @@ func (s *supervisor) noteStart(accelerator qemu.Accelerator, saved *state.Suspen
 
 // resume starts the machine of a suspended guest and restores its RAM.
 func (s *supervisor) resume(ctx context.Context, saved state.Suspension) (qemu.Process, error) {
-	s.record = s.record.With(saved.VM, saved.Shares)
+	s.record, s.userNet = s.record.With(saved.VM, saved.Shares), !saved.Netstack
 	// A guest suspended by 0.6 may have several emulated vCPUs, and crash when it runs VMs (ADR
 	// 135). Its vCPU count cannot change on resume, so run all vCPUs on one host thread instead.
 	if spec := s.record.Spec; spec.RunsVMs() && saved.Accelerator.CrashesWhenNesting(spec.VM.CPUs) {
@@ -127,7 +138,7 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 	}
 	m.Disks[0].Path = firstDisk(s.layout, s.record)
 	if saved != nil {
-		m.Type, m.Incoming, m.FormerNetwork, m.NoVGA = saved.Machine, true, saved.Woken, !saved.VGA
+		m.Type, m.Incoming, m.FormerNetwork, m.NoVGA = saved.Machine, true, saved.Woken && !saved.Netstack, !saved.VGA
 		m.FreePages, m.Shares = saved.FreePages, WithoutVirtiofs(m.Shares)
 		if s.mapsRAM(*saved) {
 			m.RAMFile = s.layout.File(s.record.Name, state.RAMFile)
@@ -136,7 +147,7 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 			m.Channels = m.Channels[:1]
 		}
 	}
-	if err := errors.Join(s.openNetworks(), s.copyHandOver()); err != nil {
+	if err := errors.Join(s.openNetworks(), s.confine(&m, saved)); err != nil {
 		return qemu.Process{}, err
 	}
 	return startMachine(ctx, qemu.Launch{Machine: m, Dir: s.layout.Dir(s.record.Name), Ready: monitorLimit, EndsWithStarter: s.record.Throwaway.Owned()})

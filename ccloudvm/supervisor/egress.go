@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -14,71 +15,78 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/netstack"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
-	"github.com/ciaocloud/ciao/templates"
 )
 
-// HandOverCommand is the hidden command that calls [egress.HandOver] with its standard input.
-const HandOverCommand = "hand-over"
-
-// confine restricts a sandbox's network so that the guest can connect only to the proxy.
-func confine(n *qemu.UserNet, dir, sockets string) {
-	n.Restrict = true
-	n.Service = &qemu.Service{
-		Address: egress.Address,
-		Command: []string{filepath.Join(dir, state.HandOverFile), HandOverCommand, filepath.Join(sockets, state.EgressSocket)},
-	}
+// sandboxNIC returns the device whose frames the supervisor handles (ADR 143).
+func sandboxNIC(r *state.Record, sockets string) qemu.NIC {
+	wire := &qemu.Wire{Own: filepath.Join(sockets, state.DeviceSocket), Peer: filepath.Join(sockets, state.NetstackSocket)}
+	return qemu.NIC{MAC: r.MAC, MTU: netstack.MTU, Wire: wire}
 }
 
-// skipDNSWait keeps a sandbox's boot from waiting for a DNS server. It uses a credential, because
-// the seed's network configuration counts only at the first boot, and an edit can make a sandbox
-// later. systemd reads such credentials since version 256, and waits for DNS only in later ones.
-func skipDNSWait(m *qemu.Machine) (err error) {
-	if m.Boot.Kernel == "" { // built images have this drop-in, and fw_cfg has no room for its name
-		m.Credentials["systemd.unit-dropin.systemd-networkd-wait-online.service"], err = templates.Read("ccloudvm/wait-online.conf")
-	}
-	return err
-}
-
-// copyHandOver installs [state.HandOverFile].
-func (s *supervisor) copyHandOver() error {
-	path := s.layout.File(s.record.Name, state.HandOverFile)
-	os.Remove(path)
-	if !s.record.Spec.VM.Egress.Restricted() {
+// confine prepares the network of a sandbox whose machine is about to start, from saved RAM unless
+// that is nil.
+func (s *supervisor) confine(m *qemu.Machine, saved *state.Suspension) error {
+	s.closeNetstack() // of an earlier attempt
+	os.Remove(s.layout.File(s.record.Name, state.HandOverFile))
+	switch {
+	case !s.record.Spec.VM.Egress.Restricted():
 		return nil
-	}
-	if err := state.CopyFile("/proc/self/exe", path); err != nil {
-		return err
-	}
-	return os.Chmod(path, 0o700)
-}
-
-// serveEgress runs a sandbox's proxy until ctx ends. New keys restart it, which closes the
-// connections that use the old ones.
-func (s *supervisor) serveEgress(ctx context.Context) error {
-	for {
-		k := s.keys.Load()
-		serving, stop := context.WithCancel(ctx)
-		detach := context.AfterFunc(k.current, stop)
-		err := s.runProxy(serving, k)
-		detach()
-		stop()
-		if k.current.Err() == nil || ctx.Err() != nil {
+	case s.userNet:
+		return s.useUserNet(m)
+	case saved != nil:
+		if err := os.WriteFile(s.names.Path, []byte(saved.Names), 0o600); err != nil {
 			return err
 		}
 	}
+	return s.openNetstack()
 }
 
-func (s *supervisor) runProxy(ctx context.Context, k *keys) error {
-	listener, err := egress.Listen(filepath.Join(s.sockets, state.EgressSocket))
+// openNetstack creates a sandbox's network, and binds its forwarded ports.
+func (s *supervisor) openNetstack() error {
+	mac, err := net.ParseMAC(s.record.HardwareAddress())
 	if err != nil {
 		return err
 	}
-	proxy := s.newProxy()
-	proxy.Remedy, proxy.Secrets, proxy.Authority = s.howToAllow, k.secrets, k.authority
-	return proxy.Serve(ctx, listener)
+	if s.netstack, err = netstack.New(s.record.Name, mac, gateway{s}); err != nil {
+		return fmt.Errorf("cannot create the sandbox's network: %w", err)
+	}
+	return s.netstack.SetForwards(state.Forwards(s.record.Address, s.record.Spec.VM.Ports))
+}
+
+func (s *supervisor) closeNetstack() {
+	if s.netstack != nil {
+		s.netstack.Close()
+		s.netstack = nil
+	}
+}
+
+// serveEgress is a sandbox's way out until ctx ends.
+func (s *supervisor) serveEgress(ctx context.Context) error {
+	if s.netstack == nil {
+		return s.serveHandOvers(ctx)
+	}
+	wire := sandboxNIC(s.record, s.sockets).Wire
+	return s.netstack.Serve(ctx, wire.Peer, wire.Own)
+}
+
+// gateway passes a guest's traffic to the proxy with the current keys.
+type gateway struct{ s *supervisor }
+
+func (g gateway) Resolve(name string) (netip.Addr, bool) { return g.s.keys.Load().proxy.Resolve(name) }
+func (g gateway) Unresolved(name string)                 { g.s.keys.Load().proxy.Unresolved(name) }
+func (g gateway) Rejected(to netip.AddrPort, why string) { g.s.keys.Load().proxy.Rejected(to, why) }
+
+// Connect closes the connection when its keys are replaced.
+func (g gateway) Connect(ctx context.Context, to netip.AddrPort, accept func() (net.Conn, error)) {
+	k := g.s.keys.Load()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(k.current, cancel)()
+	k.proxy.Connect(ctx, to, accept)
 }
 
 // maxGitConnections bounds what the host's other users can hold open, too.
@@ -104,7 +112,7 @@ func (s *supervisor) startGitRelay() error {
 }
 
 func (s *supervisor) newProxy() *egress.Proxy {
-	proxy := &egress.Proxy{List: s.allowList, Lookup: net.DefaultResolver.LookupNetIP, Log: s.layout.EgressLog(s.record.Name)}
+	proxy := &egress.Proxy{List: s.allowList, Lookup: net.DefaultResolver.LookupNetIP, Log: s.egressLog, Names: s.names}
 	if p, err := workload.HostProxy(os.Getenv); err != nil {
 		proxy.Upstream = func(*url.URL) (*url.URL, error) { return nil, err }
 	} else {

@@ -83,10 +83,9 @@ func Machine(r *state.Record, l state.Layout, accelerator qemu.Accelerator, sock
 	}
 	m.NICs = append([]qemu.NIC{{MAC: r.MAC, User: network(r)}}, nics(l, r, sockets)...)
 	if vm.Egress.Restricted() {
-		confine(m.NICs[0].User, l.Dir(r.Name), sockets)
-		err = skipDNSWait(&m)
+		m.NICs[0] = sandboxNIC(r, sockets)
 	}
-	return m, err
+	return m, nil
 }
 
 func network(r *state.Record) *qemu.UserNet {

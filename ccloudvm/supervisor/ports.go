@@ -15,15 +15,25 @@ import (
 
 // newForwarder returns the forwarder of the supervisor's machine.
 func (s *supervisor) newForwarder(monitor *qemu.Monitor) (*forward.Forwarder, error) {
-	return forward.New(monitor, func() (forward.Config, error) {
+	var ports forward.QEMU = monitor
+	if s.netstack != nil {
+		ports = s.netstack
+	}
+	return forward.New(ports, func() (forward.Config, error) {
 		var r state.Record // not s.live, which may lag behind the edit that has just ended
 		err := state.ReadJSON(s.layout.File(s.record.Name, state.RecordFile), &r)
+		static := state.Forwards(r.Address, r.Spec.VM.Ports)
+		if err == nil && s.netstack != nil {
+			if err := s.netstack.SetForwards(static); err != nil {
+				s.log.Error("cannot forward a port", "err", err)
+			}
+		}
 		return forward.Config{
 			Localhost:  cmp.Or(r.Project, &state.Project{}).Localhost,
 			Private:    cmp.Or(r.Project, &state.Project{}).ServicePorts,
 			Name:       s.record.Name,
 			Address:    r.Address,
-			Static:     state.Forwards(r.Address, r.Spec.VM.Ports),
+			Static:     static,
 			Auto:       r.Spec.VM.ForwardsAutomatically(),
 			Restricted: r.Spec.VM.Egress.Restricted(),
 		}, err

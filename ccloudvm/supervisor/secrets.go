@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,24 +18,28 @@ import (
 // keys are a VM's secrets with their values, which only the supervisor's memory holds (ADR
 // 131).
 type keys struct {
-	secrets   []egress.Secret
-	authority *egress.Authority
-	current   context.Context // ends when newer keys replace these
-	replace   context.CancelFunc
+	secrets []egress.Secret
+	proxy   *egress.Proxy   // a sandbox's, with these secrets
+	current context.Context // ends when newer keys replace these
+	replace context.CancelFunc
 }
 
 func (s *supervisor) setSecrets(r *state.Record, value func(name string) string) (err error) {
-	k := &keys{}
+	k := &keys{proxy: s.newProxy()}
 	k.current, k.replace = context.WithCancel(context.Background())
 	for _, secret := range r.ActiveSecrets() {
 		secret.Value = strings.TrimSpace(value(secret.Name))
 		k.secrets = append(k.secrets, secret)
 	}
-	if k.authority, err = s.layout.Authority(r); err != nil {
+	k.proxy.Remedy, k.proxy.Secrets = s.howToAllow, k.secrets
+	if k.proxy.Authority, err = s.layout.Authority(r); err != nil {
 		return err
 	}
 	if old := s.keys.Swap(k); old != nil {
 		old.replace()
+	}
+	if lacks := slices.ContainsFunc(k.secrets, func(s egress.Secret) bool { return s.Value == "" }); lacks != s.notes().LacksSecrets {
+		s.note(func(r *state.Run) { r.LacksSecrets = lacks })
 	}
 	if len(k.secrets) > 0 && !s.record.Spec.VM.Egress.Restricted() {
 		return s.startGitRelay()

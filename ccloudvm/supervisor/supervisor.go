@@ -15,9 +15,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm/egress"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guestd"
 	"github.com/ciaocloud/ciao/ccloudvm/guestos"
+	"github.com/ciaocloud/ciao/ccloudvm/netstack"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -42,6 +44,8 @@ func Run(ctx context.Context, layout state.Layout, prober qemu.Prober, name, id 
 	s.signals = make(chan os.Signal, 1)
 	signal.Notify(s.signals, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGINT)
 	defer signal.Stop(s.signals)
+	s.egressLog, s.names = layout.EgressLog(name), &egress.Names{Path: layout.File(name, state.NamesFile)}
+	defer s.closeNetstack()
 	s.live.set(&record)
 	if old, err := layout.Run(name); err == nil && s.adopts {
 		s.run = old
@@ -78,6 +82,10 @@ type supervisor struct {
 	reset       chan struct{}      // signalled when the guest reboots
 	portChanged chan struct{}      // signalled when the guest opens or closes guestd's port
 
+	netstack  *netstack.Stack // nil unless the supervisor terminates the guest's network
+	userNet   bool            // a sandbox must use QEMU's network instead
+	egressLog *egress.Log
+	names     *egress.Names
 	keys      atomic.Pointer[keys]
 	relaysGit atomic.Bool
 
@@ -139,6 +147,7 @@ func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	if err != nil {
 		return err // cancelled; QEMU keeps running
 	}
+	s.closeNetstack() // a command that sees the end may need the ports
 	ended := <-how
 	s.note(func(r *state.Run) {
 		r.Ended = time.Now()
