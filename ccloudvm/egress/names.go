@@ -62,14 +62,15 @@ func (n *Names) address(name string) netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.load()
-	ip := derive(name, 0)
-	// Some programs take addresses that end in 0 or 255 for broadcasts.
-	for try := 1; n.names[ip] != "" && n.names[ip] != name || ip.As4()[3]%255 == 0; try++ {
-		ip = derive(name, try)
-	}
-	if at := slices.Index(n.order, ip); at >= 0 {
+	if at := slices.IndexFunc(n.order, func(ip netip.Addr) bool { return n.names[ip] == name }); at >= 0 {
+		ip := n.order[at]
 		n.order = append(slices.Delete(n.order, at, at+1), ip)
 		return ip
+	}
+	ip := derive(name, 0)
+	// Some programs take addresses that end in 0 or 255 for broadcasts.
+	for try := 1; n.names[ip] != "" || ip.As4()[3]%255 == 0; try++ {
+		ip = derive(name, try)
 	}
 	if len(n.order) == maxNames {
 		n.dropOlderHalf()

@@ -26,6 +26,7 @@ type fixture struct {
 	*testing.T
 	socket string
 	log    Log
+	proxy  *Proxy
 
 	mu      sync.Mutex
 	list    ccloudvm.Egress
@@ -34,7 +35,8 @@ type fixture struct {
 
 func newFixture(t *testing.T, upstream *url.URL, list ...string) *fixture {
 	f := &fixture{T: t, socket: t.TempDir() + "/s", log: Log{Path: t.TempDir() + "/log"}, list: list, changed: make(chan struct{})}
-	p := &Proxy{
+	f.proxy = &Proxy{
+		Names:    &Names{Path: t.TempDir() + "/names"},
 		Log:      &f.log,
 		Upstream: func(*url.URL) (*url.URL, error) { return upstream, nil },
 		List: func() (ccloudvm.Egress, <-chan struct{}) {
@@ -54,7 +56,7 @@ func newFixture(t *testing.T, upstream *url.URL, list ...string) *fixture {
 	}
 	l, err := Listen(f.socket)
 	require.NoError(t, err)
-	go serve(t.Context(), l, p)
+	go serve(t.Context(), l, f.proxy)
 	return f
 }
 
