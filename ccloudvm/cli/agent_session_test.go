@@ -107,13 +107,13 @@ func TestDevelopmentVMAgentSessions(t *testing.T) {
 
 	// It crashes, after it has committed the user's changes along with its own.
 	d.onHost(`sed -i 1s/$/-mine/ notes; echo mine >draft`)
-	fails(3, "agent", "shell", "--image", "build", "--mem", "1G", "--disk", "5G", "--", `grep -q mine draft; curl -fsS localhost:8000 >fetched
+	fails(3, "agent", "shell", "--image", "build", "--mem", "1G", "--disk", "8G", "--", `grep -q mine draft; curl -fsS localhost:8000 >fetched
 sed -i 20s/$/-its/ notes; git add -A; git commit -qm one; echo two >two; curl -s http://unlisted.test; exit 3`)
 	if !strings.Contains(d.said, "--allow unlisted.test") || !strings.Contains(d.said, "The application in app-main: http://") {
 		t.Error("the output lacks the refused host or the URL")
 	}
-	lists("app-main main ended 1 [unlisted.test:80]\n")
 	d.merge(d.said)
+	lists("app-main main ended 1 [unlisted.test:80]\n")
 	d.onHost(`grep page fetched; grep two two; grep -x 1-mine notes; grep -x 20-its notes
 [ "$(git status --porcelain)" = " M notes
 ?? draft" ]; git add -A; git commit -qm mine`)
@@ -126,7 +126,7 @@ sed -i 20s/$/-its/ notes; git add -A; git commit -qm one; echo two >two; curl -s
 	w.await("ready")
 	w.close()
 	d.onHost("git switch -qc second")
-	d.must("agent", "shell", "--detach", "--mem", "1G", "--disk", "5G", "--", "until [ -e /tmp/go ]; do sleep 1; done; git branch --show-current >branch")
+	d.must("agent", "shell", "--detach", "--mem", "1G", "--disk", "8G", "--", "until [ -e /tmp/go ]; do sleep 1; done; git branch --show-current >branch")
 	fails(exitState, "agent", "shell", "--", "true")
 	lists("app-main main running 0 []\napp-second second running 0 []\n")
 	d.must("run", "--", "touch", "/tmp/go")
@@ -151,12 +151,12 @@ sed -i 20s/$/-its/ notes; git add -A; git commit -qm one; echo two >two; curl -s
 	d.onHost("grep three three")
 
 	// The guest's disk fills up.
-	fails(1, "agent", "shell", "--", "echo four >four; sudo sh -c 'cat /dev/zero >/var/tmp/full'")
+	fails(1, "agent", "shell", "--", "echo four >four; sudo fallocate -l 9G /var/tmp/full || sudo sh -c 'cat /dev/zero >/var/tmp/more'")
 	d.merge(d.said)
 	d.onHost("grep four four")
 	d.must("delete")
 
-	d.must("agent", "shell", "--count", "2", "--name", "try", "--mem", "1G", "--disk", "5G", "--", "hostname >host")
+	d.must("agent", "shell", "--count", "2", "--name", "try", "--mem", "1G", "--disk", "8G", "--", "hostname >host")
 	urls := regexp.MustCompile(`http://\S+`).FindAllString(d.said, -1)
 	if len(urls) != 2 || urls[0] == urls[1] {
 		t.Errorf("the URLs are %q", urls)
