@@ -322,10 +322,14 @@ func (c *command) endOnce(ctx context.Context, m *instance.Manager, name string,
 		c.say("%s was kept: %s, and remove it with `ccloudvm delete %[1]s`.", name, look)
 		return m.Keep(ctx, name)
 	}
-	fetched, err := m.Dispose(ctx, name)
-	if len(fetched) > 0 {
+	result, err := m.Dispose(ctx, name)
+	if fetched := result.Others; len(fetched) > 0 {
 		c.say("%s", terminal.Printable(fmt.Sprintf("The guest's work was fetched as %s. Review it with `%s`, and drop it with `%s`.", strings.Join(fetched, ", "),
 			guest.Quote(slices.Concat([]string{"git", "log", "-p"}, fetched, []string{"--not", "HEAD"})...), guest.Quote(append([]string{"git", "branch", "-dr"}, fetched...)...))))
+	}
+	if result.Merge != "" {
+		c.say("%s", terminal.Printable(fmt.Sprintf("%s: %s. Merge it with:", result.Branch, cmp.Or(result.Stat, "no file changed"))))
+		c.say("  %s", terminal.Printable(result.Merge))
 	}
 	return err
 }

@@ -72,6 +72,34 @@ func (c *Copy) Collect(ctx context.Context, g Guest, branch string) (Result, err
 	return c.publish(ctx, g, h, branch)
 }
 
+// Finish is Collect for a VM that is about to be deleted, and makes no local branch. Others has all
+// refs with the guest's work, as from Rescue, and Branch is the one among them to merge.
+func (c *Copy) Finish(ctx context.Context, g Guest) (Result, error) {
+	all, err := c.survey(ctx, g)
+	if err != nil {
+		return Result{}, err
+	}
+	refs, err := c.rescue(ctx, g, all)
+	h := harvest{all: all}
+	if err != nil || len(refs) == 0 || c.fetchHead(ctx, g, &h) != nil || !h.work {
+		return Result{Others: refs}, err // the work is safe without a merge
+	}
+	dir, branch := c.Checkout(), c.Remote+"/"+resultRef
+	m := planMerge(ctx, dir, c.Collected.Commit, h)
+	update := []string{"update-ref", "--no-deref", "refs/remotes/" + branch, m.tip}
+	if n := slices.IndexFunc(refs, func(ref string) bool { return resolve(ctx, dir, "refs/remotes/"+ref) == m.tip }); n < 0 {
+		refs = append(refs, branch)
+	} else if refs[n] != branch {
+		update, branch = []string{"update-ref", "--no-deref", "-d", "refs/remotes/" + branch}, refs[n]
+	}
+	if _, err := git(ctx, dir, update...); err != nil || c.storeLargeFiles(ctx, all) != nil {
+		return Result{Others: refs}, nil
+	}
+	r := c.describe(ctx, h, m, branch)
+	r.Others = refs
+	return r, nil
+}
+
 // A harvest is the state of the guest, whose HEAD and edits have reached the host as c.Collected.
 type harvest struct {
 	all     Work

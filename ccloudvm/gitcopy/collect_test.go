@@ -129,6 +129,43 @@ func TestCollectAgain(t *testing.T) {
 	}
 }
 
+// The guest's repository is read-only, which to git is like a full disk.
+func TestCollectWithoutWriting(t *testing.T) {
+	t.Parallel()
+	require.Command(t, "setpriv")
+	c := row{before: "echo draft >d", guest: "echo work >w; git add -A; git commit -qm work; echo more >a; chmod -R a-w ."}.play(t)
+	defer shell(t, c.GuestDir, "chmod -R u+w .")
+	r, err := c.Collect(t.Context(), unprivileged{}, "agent")
+	require.NoError(t, err)
+	typeLine(t, c, r)
+	if refs, err := c.Rescue(t.Context(), unprivileged{}); len(refs) > 0 || err != nil || shell(t, c.Dir, "cat w a; git status --porcelain") != "work\nmore\n?? d\n" {
+		t.Errorf("got %+v, and then %q, %v", r, refs, err)
+	}
+}
+
+func TestFinish(t *testing.T) {
+	for _, c := range []struct {
+		row
+		refs string
+	}{
+		{row{name: "commit", guest: commit}, "vm/main"},
+		{row{name: "edits", before: "echo draft >d", guest: commit + "echo 2 >a"}, "vm/main vm/ccloudvm-edits"},
+		{row{name: "the user's changes", before: "echo draft >d", guest: "git add d; " + commit}, "vm/main vm/ccloudvm-result"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			copied := c.play(t)
+			r, err := copied.Finish(t.Context(), here{})
+			require.NoError(t, err)
+			copied.Unregister(t.Context(), copied.GuestDir)
+			if strings.Join(r.Others, " ") != c.refs || len(strings.Fields(shell(t, copied.Dir, "git for-each-ref --format='%(refname)'"))) != len(r.Others)+1 {
+				t.Errorf("got %+v", r)
+			}
+			typeLine(t, copied, r)
+		})
+	}
+}
+
 func TestRefresh(t *testing.T) {
 	const state = "git status --porcelain -b; git rev-parse HEAD; git diff; git diff --cached; cat d* 2>/dev/null || :"
 	for name, s := range map[string]struct {

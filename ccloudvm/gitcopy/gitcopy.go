@@ -103,7 +103,7 @@ func resolve(ctx context.Context, dir, name string) string {
 // run calls a function in the guest. "send.files" is the function files of copy-send.sh.
 func (c *Copy) run(ctx context.Context, g Guest, input io.Reader, out io.Writer, function string, args ...string) error {
 	part, function, _ := strings.Cut(function, ".")
-	common, err := templates.Read("ccloudvm/copy.sh")
+	common, err := templates.Read("ccloudvm/copy-common.sh")
 	if err != nil {
 		return err
 	}

@@ -109,6 +109,13 @@ w'; chmod +x a; ln -s /etc/passwd link; echo x >local; echo local >>.git/info/ex
 		"submodules":           committed + withSubmodules,
 		"edited submodules":    committed + withSubmodules + `echo 2 >lib/deep/f; cd lib; git checkout -q --detach; ` + commit + `echo draft >d`,
 		"absent submodule":     committed + withSubmodules + `git submodule -q deinit -f lib`,
+		"staged":               committed + `echo 2 >a; echo new >'n *'; git add .; echo 3 >a; git mv b c; git add -f .env; git rm -q --cached .gitignore; git mv .env key`,
+		"staged, no commit":    `git init -q app; cd app; echo 1 >a; git add a; echo 2 >a; echo 1 >b; git add -N b`,
+		"intents to add":       committed + `echo 1 | tee c d; git add -N c d; rm d`,
+		"staged directory":     committed + `git rm -q a; mkdir a; echo 1 >a/f; git add a`,
+		"staged submodule":     committed + withSubmodules + `cd lib; ` + commit + `echo 2 >f; git add f; cd ..; git add lib`,
+		"staged outside":       committed + withDirectories + `echo 2 >api/f; git add api; git sparse-checkout set web 2>/dev/null`,
+		"conflict of a stash":  committed + `echo 2 | tee a b; git stash -q; echo 3 >a; git rm -q b; git commit -qam 3; ! git stash pop`,
 		"edit outside of cone": committed + withDirectories + `git sparse-checkout set web; mkdir api; echo 2 >api/f; echo new >api/g`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -117,7 +124,7 @@ w'; chmod +x a; ln -s /etc/passwd link; echo x >local; echo local >>.git/info/ex
 			const objects = `find "$(git rev-parse --git-common-dir)" -type f | sort`
 			before := shell(t, c.Dir, objects)
 			require.NoError(t, c.Send(t.Context(), here{}))
-			const describe = `git status --porcelain; git diff --submodule=diff; git log --format=%H 2>/dev/null || true; git tag; git ls-files --recurse-submodules | grep ^lib/ || true; git fsck --no-dangling 2>/dev/null`
+			const describe = `git status --porcelain; git diff --submodule=diff; git diff --cached; git log --format=%H 2>/dev/null || true; git tag; git ls-files --recurse-submodules | grep ^lib/ || true; git fsck --no-dangling 2>/dev/null`
 			if got, want := shell(t, c.GuestDir, describe+`; [ -z "$(find . -name .env -o -name local)" ]`), shell(t, c.Dir, describe); got != want {
 				t.Errorf("the copy has:\n%s\nand the checkout:\n%s", got, want)
 			}
@@ -129,6 +136,98 @@ w'; chmod +x a; ln -s /etc/passwd link; echo x >local; echo local >>.git/info/ex
 			}
 		})
 	}
+}
+
+// withSide makes a branch whose first commit conflicts with main.
+const withSide = "git switch -qc side; echo side >a; git commit -qam side; echo side >s; git add s; git commit -qm more; git switch -q main; echo main >a; git commit -qam main\n"
+
+func TestAnOperationCanBeContinued(t *testing.T) {
+	for start, verb := range map[string]string{
+		"git merge side": "merge",
+		"git branch -m side x; git fetch -q . x; git branch -qD x; echo 2 >b; git merge --autostash FETCH_HEAD": "merge",
+		"git switch -q side; git rebase main":          "rebase",
+		"git switch -q side; git rebase --apply main":  "rebase",
+		"git cherry-pick main..side":                   "cherry-pick",
+		"git format-patch --stdout ..side | git am -3": "am",
+	} {
+		t.Run(verb, func(t *testing.T) {
+			t.Parallel()
+			c := send(t, committed+withSide+"echo draft >d; "+start+" || :")
+			const status = "git status; git diff; git ls-files --stage"
+			if got, want := shell(t, c.GuestDir, status), shell(t, c.Dir, status); got != want {
+				t.Errorf("the copy has:\n%s\nand the checkout:\n%s", got, want)
+			}
+			if r := collect(t, c); r.Branch != "" || len(r.Others) > 0 {
+				t.Errorf("an untouched copy has %+v", r)
+			}
+			shell(t, c.GuestDir, "echo work >a; git add a d; GIT_EDITOR=true git "+verb+" --continue; git symbolic-ref HEAD")
+			r := collect(t, c)
+			shell(t, c.Dir, "git "+verb+" --abort; git switch -q main")
+			typeLine(t, c, collect(t, c))
+			if got := shell(t, c.Dir, "cat a s; git status --porcelain d"); got != "work\nside\n?? d\n" {
+				t.Errorf("after %+v the host has %q", r, got)
+			}
+		})
+	}
+}
+
+// asPartial replaces the checkout by a partial clone.
+const asPartial = `cd ..; mv app origin; git -C origin config uploadpack.allowFilter true; git clone -q --filter=blob:none --no-checkout "file://$PWD/origin" app; cd app
+`
+
+func TestAPartialCloneStaysPartial(t *testing.T) {
+	t.Parallel()
+	const missing = "git rev-list --objects --missing=print --branches | grep '^?' | sort"
+	c := checkout(t, committed+withDirectories+"echo 2 >a; git commit -qam 2; "+asPartial+"git sparse-checkout set web; git checkout -q main; echo draft >d")
+	want := shell(t, c.Dir, missing)
+	require.NoError(t, c.Send(t.Context(), here{}))
+	require.NoError(t, c.Register(t.Context(), "vm", c.GuestDir, "git"))
+	shell(t, c.GuestDir, "echo work >w; git add -A; git commit -qm work; echo 3 >a; git stash -q")
+	typeLine(t, c, collect(t, c))
+	if host, copied := shell(t, c.Dir, missing), shell(t, c.GuestDir, missing); want == "" || host != want || copied != want {
+		t.Errorf("the host lacked %q; now it lacks %q, and the guest %q", want, host, copied)
+	}
+	shell(t, c.GuestDir, "git fsck; git sparse-checkout add api; grep server api/f")
+
+	shell(t, c.Dir, "mv ../origin ../offline; git remote set-url origin https://me:token@server.invalid/r?token")
+	c.GuestDir += "2"
+	require.NoError(t, c.Send(t.Context(), here{}))
+	if got := shell(t, c.GuestDir, "git status --porcelain; git config remote.origin.url"); got != "?? d\nhttps://server.invalid/r\n" {
+		t.Errorf("the guest has %q", got)
+	}
+}
+
+func TestTheHostsFilesDoNotReturn(t *testing.T) {
+	t.Parallel()
+	c := row{before: "echo large >large; echo work >d; rm b", guest: "echo work >w", after: "rm d"}.play(t)
+	wantRescue(t, c, `"TOP/w"`, "ccloudvm-edits:w")
+	if got := shell(t, c.Dir, "git diff --name-status HEAD vm/ccloudvm-edits; ! git cat-file -e $(git hash-object large)"); got != "A\td\nA\tw\n" {
+		t.Errorf("the edits are %q", got)
+	}
+}
+
+func TestARemovedWorktree(t *testing.T) {
+	for name, clone := range map[string]string{"checkout": "mv app main", "bare": "git clone -q --bare app main; rm -rf app"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := row{before: "cd ..; " + clone + "; git -C main worktree add -q ../app", guest: commit, after: "git fetch -q vm; git worktree remove ."}.play(t)
+			wantNoWork(t, c)
+			shell(t, c.GuestDir, "echo more >w")
+			r := collect(t, c)
+			c.Unregister(t.Context(), c.GuestDir)
+			if got := shell(t, c.Checkout(), "git show "+r.Branch+":w; git remote | sed /origin/d; git branch -r"); got != "more\n" {
+				t.Errorf("the repository has %q", got)
+			}
+		})
+	}
+}
+
+func TestPushWithOtherHooks(t *testing.T) {
+	t.Parallel()
+	c := row{guest: "git config core.hooksPath .husky/_; echo work >a"}.play(t)
+	service := c.Service("receive-pack")
+	shell(t, c.Dir, commit+"git push -q --receive-pack="+guest.Quote(guest.Quote(service[:len(service)-1]...))+" vm main")
+	shell(t, c.GuestDir, "grep work a; grep work w")
 }
 
 func TestACleanCheckoutIsCleanInTheGuest(t *testing.T) {

@@ -115,6 +115,9 @@ func planMerge(ctx context.Context, dir, commit string, h harvest) merge {
 	status, staged := make(map[string]string), false
 	for _, entry := range fields(list) {
 		status[entry[3:]], staged = entry[:2], staged || entry[0] != ' ' || entry[1] == 'A'
+		if _, err := os.Lstat(path.Join(dir, entry[3:])); err == nil && entry[0] == 'D' {
+			status[entry[3:]] = "D?" // as after git rm --cached
+		}
 	}
 	op, _ := readOperation(ctx, dir)
 	busy := len(op.files) > 0 || isBare(ctx, dir)
@@ -230,30 +233,32 @@ func (m *merge) protect(status map[string]string, edited, untracked []string, ca
 	if len(aside) == 0 && !carry {
 		return
 	}
-	add := func(names []string, words ...string) {
-		if len(names) > 0 {
-			words = append(words, "--")
-			for _, name := range slices.Sorted(slices.Values(names)) {
-				words = append(words, pathspec(name))
-			}
-			m.before = append(m.before, words)
+	on := func(names []string, words ...string) [][]string {
+		if len(names) == 0 {
+			return nil
 		}
+		words = append(words, "--")
+		for _, name := range slices.Sorted(slices.Values(names)) {
+			words = append(words, pathspec(name))
+		}
+		return [][]string{words}
 	}
-	var intents, removed []string
+	var intents, removed, uncached []string
 	onlyStaged := false
 	for name, s := range status {
 		switch stashed := slices.Contains(aside, name); {
 		case s == " A":
 			intents = append(intents, name)
-		case s == "D " && stashed:
+		case s[0] == 'D' && stashed:
 			removed = append(removed, name)
+		case s == "D?" && carry:
+			removed, uncached = append(removed, name), append(uncached, name)
 		case s[0] != ' ' && s[1] != ' ' && !stashed:
 			onlyStaged = true
 		}
 	}
 	// Git stash fails on an intent to add, and on a path that the index lacks.
-	add(intents, "git", "add")
-	add(removed, "git", "reset", "-q")
+	m.before = slices.Concat(on(intents, "git", "add"), on(removed, "git", "reset", "-q"))
 	stash := []string{"git", "stash", "push", "-m", "before-merge"}
 	switch names := strings.Join(aside, " "); {
 	case terminal.Printable(names) != names || len(names) > 4000: // no line can name them
@@ -262,11 +267,12 @@ func (m *merge) protect(status map[string]string, edited, untracked []string, ca
 	case len(untracked) > 0:
 		stash = append(stash, "--all")
 	}
-	add(aside, stash...)
+	m.before = append(m.before, on(aside, stash...)...)
 	switch {
 	case carry && onlyStaged: // --autostash would drop the staged version
 		m.before, m.after = append(m.before, []string{"git", "stash", "push", "-m", "before-merge"}), [][]string{{"git", "stash", "apply"}}
 	case carry:
 		m.flags = append(m.flags, "--autostash")
 	}
+	m.after = append(m.after, on(uncached, "git", "rm", "-q", "--cached", "--ignore-unmatch")...)
 }

@@ -19,7 +19,7 @@ import (
 // Work is what only the guest has.
 type Work []item
 
-// item is an object in one of the guest's repositories, as state in copy.sh lists it.
+// item is an object in one of the guest's repositories, as state in copy-state.sh lists it.
 type item struct {
 	kind    string // ref, stash, detached, edits, staged, lfs, sent or head
 	id      string // of the commit or tag that holds the work; several items may share it
@@ -137,11 +137,18 @@ func (c *Copy) state(ctx context.Context, g Guest) (w Work, err error) {
 }
 
 // Unfetched compares the guest's copy with the host's checkout.
-func (c *Copy) Unfetched(ctx context.Context, g Guest) (w Work, err error) {
-	if err = c.sparing(ctx, g, func(g Guest) error { w, err = c.state(ctx, g); return err }); err != nil {
+func (c *Copy) Unfetched(ctx context.Context, g Guest) (Work, error) {
+	w, err := c.survey(ctx, g)
+	if err != nil {
 		return nil, err
 	}
 	return c.lacking(ctx, w)
+}
+
+// survey is state for a guest whose disk may be full.
+func (c *Copy) survey(ctx context.Context, g Guest) (w Work, err error) {
+	err = c.sparing(ctx, g, func(g Guest) error { w, err = c.state(ctx, g); return err })
+	return w, err
 }
 
 // inMemory is a guest whose git keeps new objects in the named directory of /dev/shm.
@@ -172,7 +179,7 @@ func (c *Copy) sparing(ctx context.Context, g Guest, work func(Guest) error) err
 // Rescue fetches all work into refs of the remote, and returns their names. It succeeds only if the
 // host then has everything.
 func (c *Copy) Rescue(ctx context.Context, g Guest) (refs []string, err error) {
-	all, err := c.state(ctx, g)
+	all, err := c.survey(ctx, g)
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// formerTemplates are the templates of release 0.6 that guestd has replaced.
-var formerTemplates = strings.Fields(`binds.sh busy.sh clock.sh forward.py git.sh identity.sh mount.sh
+// formerTemplates are the templates of release 0.6 that guestd or other files have replaced.
+var formerTemplates = strings.Fields(`binds.sh busy.sh clock.sh copy.sh forward.py git.sh identity.sh mount.sh
 	settings.sh unmount.sh unshare.sh up.sh wake.sh watch.py`)
 
 // IgnoredOverrides returns the paths of the user's copies of templates that no longer exist.

@@ -129,7 +129,10 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 		return nil, err
 	}
 	if err = m.startCopy(ctx, name); err == nil {
-		refs, err = m.rescue(ctx, r)
+		err = m.withCopy(ctx, r, func(ctx context.Context, g *guestos.Guest) (err error) {
+			refs, err = r.Copy.Rescue(ctx, g)
+			return err
+		})
 	}
 	if err != nil && ctx.Err() != nil {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: ctx.Err(), Text: name + " is kept, because its work was not yet fetched: repeat the command"}
@@ -196,7 +199,7 @@ func (m *Manager) changeCopy(ctx context.Context, name, what string, work func(c
 func copyRemedy(r *state.Record) string {
 	switch _, err := os.Stat(r.Copy.Checkout()); {
 	case !os.IsNotExist(err):
-		return "fix that (if the guest's disk is full, free some space with `ccloudvm connect " + r.Name + "`)"
+		return "fix that"
 	case r.Project != nil && r.Throwaway == nil:
 		return "if you have moved the checkout, run `ccloudvm up` there first"
 	}
@@ -209,15 +212,6 @@ func (m *Manager) startCopy(ctx context.Context, name string) (err error) {
 		_, err = m.Start(ctx, name, state.Overrides{}, nil)
 	}
 	return err
-}
-
-// rescue fetches all work in an instance's copy, and returns the host's refs that have it.
-func (m *Manager) rescue(ctx context.Context, r *state.Record) (refs []string, err error) {
-	err = m.withCopy(ctx, r, func(ctx context.Context, g *guestos.Guest) (err error) {
-		refs, err = r.Copy.Rescue(ctx, g)
-		return err
-	})
-	return refs, err
 }
 
 func (m *Manager) withCopy(ctx context.Context, r *state.Record, work func(context.Context, *guestos.Guest) error) error {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/gitcopy"
+	"github.com/ciaocloud/ciao/ccloudvm/guestos"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -48,22 +50,26 @@ func (m *Manager) Keep(ctx context.Context, name string) error {
 	return m.Layout.Save(r)
 }
 
-// Dispose deletes a throw-away VM, after it has fetched the work in its copy. It returns the host's
-// refs with that work. If the work cannot be fetched, the VM is stopped and kept.
-func (m *Manager) Dispose(ctx context.Context, name string) (fetched []string, err error) {
+// Dispose deletes a throw-away VM, after it has fetched the work in its copy. If the work cannot
+// be fetched, the VM is stopped and kept.
+func (m *Manager) Dispose(ctx context.Context, name string) (fetched gitcopy.Result, err error) {
 	r, err := m.Layout.Load(name)
 	if errors.Is(err, ccloudvm.ErrNotFound) {
-		return nil, nil
+		return fetched, nil
 	}
 	if err == nil && r.Complete && r.Copy != nil {
 		if _, running := m.Layout.Process(name); !running {
 			text := name + " is off, and is kept because its copy may have work; `ccloudvm delete " + name + "` checks that"
-			return nil, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, m.Keep(ctx, name))
+			return fetched, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, m.Keep(ctx, name))
 		}
-		if fetched, err = m.rescue(ctx, r); err != nil {
+		err := m.withCopy(ctx, r, func(ctx context.Context, g *guestos.Guest) (err error) {
+			fetched, err = r.Copy.Finish(ctx, g)
+			return err
+		})
+		if err != nil {
 			_, halted := m.shutDown(ctx, name, m.StopLimit(name))
 			text := "cannot fetch the work in " + name + ", so it is stopped and kept: " + err.Error() + "; `ccloudvm delete --fetch " + name + "` tries again, and `ccloudvm delete --force " + name + "` discards it"
-			return nil, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, halted, m.Keep(ctx, name))
+			return fetched, errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: text}, halted, m.Keep(ctx, name))
 		}
 	}
 	return fetched, m.Delete(ctx, name)

@@ -1,5 +1,5 @@
-# Continues copy.sh: separates the guest's commits from the host's uncommitted changes, and sends them.
-# shellcheck disable=SC2154 # copy.sh sets the variables
+# Continues copy-common.sh: separates the guest's commits from the host's uncommitted changes, and sends them.
+# shellcheck disable=SC2154 # copy-common.sh sets the variables
 
 # Prints the number of commits that HEAD has gained.
 count() {

@@ -1,5 +1,5 @@
-# Continues copy.sh: lists what may be work, and prepares it for a fetch.
-# shellcheck disable=SC2154 # copy.sh sets the variables
+# Continues copy-common.sh: lists what may be work, and prepares it for a fetch.
+# shellcheck disable=SC2154 # copy-common.sh sets the variables
 
 # Like commit, but the same arguments give the same id, so that the host knows what it has fetched.
 stable_commit() (
@@ -169,9 +169,9 @@ heading() {
 examine() {
   enter "$1"
   common=$(common_dir)
-  spare_disk
   # Git stores objects even to find that nothing is edited.
   [ -w "$common/objects" ] || export GIT_OBJECT_DIRECTORY="$tmp" GIT_ALTERNATE_OBJECT_DIRECTORIES="$common/objects"
+  spare_disk
   : > "$tmp/items"
   : > "$tmp/head"
   grep -qxF "$common" "$tmp/examined" || refs > "$tmp/items"
@@ -261,6 +261,7 @@ only_drafts() {
 # the input has a ref, an id, a directory and any drafts to take. It prints the id that each ref has got.
 keep() {
   main=$(common_dir) format=$(git rev-parse --show-object-format)
+  [ "$(stat -fc %a "$main")" -gt 0 ] || fail "the guest's disk is full: remove some ignored files there"
   while IFS='	' read -r ref id dir drafts; do
     (
       case $dir in /*) enter "$dir" ;; *) enter "./$dir" ;; esac

@@ -1,4 +1,4 @@
-# Works on the guest's copy of a checkout, as the user. The host appends one of the files copy-*.sh,
+# Works on the guest's copy of a checkout, as the user. The host appends another of the files copy-*.sh,
 # and a call of the function $1. $2 is the copy's top.
 # shellcheck disable=SC2034 # the appended file uses the variables
 set -e
