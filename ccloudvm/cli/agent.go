@@ -153,6 +153,9 @@ func (j *agentJob) choose(ctx context.Context, word string) (r *state.Record, er
 	}
 	j.project, err = project.FindOrDetect(j.m)
 	if j.project != nil {
+		if err := j.project.FollowAgents(ctx); err != nil {
+			return nil, err
+		}
 		j.branch, err = j.project.Branch(ctx)
 	} else if err == nil {
 		err = terminal.Usage("an agent needs a git checkout that its work can return to: change to one, or run `git init`")

@@ -203,7 +203,7 @@ func (j *agentJob) startSeveral(ctx context.Context, first project.VM) error {
 			names[i] = fmt.Sprint(name, "-", i+2)
 		}
 	}
-	forks, err := j.m.Clone(ctx, first.Name, instance.CloneOptions{Names: names})
+	forks, err := j.m.Clone(ctx, first.Name, instance.CloneOptions{Names: names, OnlyForks: true})
 	if err != nil && len(forks) == 0 {
 		return errors.Join(err, j.m.Delete(context.WithoutCancel(ctx), first.Name)) // nobody has worked in it
 	}

@@ -28,6 +28,8 @@ type CloneOptions struct {
 	Snapshot  string   // if empty, the instance's present state is copied
 	DiskOnly  bool
 	Throwaway *state.Throwaway // for a single clone
+	// OnlyForks is set if a copy of the disk alone is of no use, so that no error suggests one.
+	OnlyForks bool
 }
 
 // cloneQueue is how long a clone waits for its original, of which many may be made at once.
@@ -191,6 +193,9 @@ func (c *cloning) choose() (fork bool, err error) {
 
 // withoutMemory adds to an error how the disk alone is copied.
 func (c *cloning) withoutMemory(err error) error {
+	if c.OnlyForks {
+		return err
+	}
 	if name := c.source.Record.Name; c.Throwaway != nil {
 		return otherwise(err, fmt.Sprintf("boot a copy of its disk with `ccloudvm snapshot create %s disk` and `--from %[1]s:disk`", name))
 	}

@@ -200,6 +200,8 @@ func copyRemedy(r *state.Record) string {
 	switch _, err := os.Stat(r.Copy.Checkout()); {
 	case !os.IsNotExist(err):
 		return "fix that"
+	case r.Agent() != nil:
+		return "if you have moved the checkout, run `ccloudvm agent " + r.Name + "` there"
 	case r.Project != nil && r.Throwaway == nil:
 		return "if you have moved the checkout, run `ccloudvm up` there first"
 	}

@@ -37,6 +37,22 @@ func (p *Project) AgentVM(branch, name string) *state.Record {
 	return nil
 }
 
+// FollowAgents tells the agents' VMs where the directory is, if it has moved.
+func (p *Project) FollowAgents(ctx context.Context) (err error) {
+	for _, r := range p.agents {
+		if r.Agent().Dir == p.Dir {
+			continue
+		}
+		if p.copied, err = CheckoutToCopy(ctx, p.m, p.Dir); err != nil {
+			return err
+		}
+		if err := cmp.Or(p.followCopy(ctx, r), p.m.Amend(ctx, r.Name, func(r *state.Record) { r.Agent().Dir = p.Dir })); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // An AgentRequest asks for the VM of a coding agent.
 type AgentRequest struct {
 	state.Agent          // its name, package, keys and branch

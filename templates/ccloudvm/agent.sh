@@ -58,7 +58,10 @@ echo "$status" > "$run/status"'
 start() {
   ! running || { echo 'another command has just started an agent there' >&2; exit 1; }
   mkdir -p "$run" "$kept"
-  rm -f "$run/status" "$run/socket" "$kept/status" "$kept/out" "$kept/err"
+  if [ -e "$kept/out" ]; then
+    rm -f "$run/status" "$run/socket" "$kept/status" "$kept/out" "$kept/err"
+    sync "$kept" # or a power failure could bring the last status back
+  fi
   : > "$kept/out"
   : > "$kept/err"
   cat > "$run/script"
