@@ -139,6 +139,10 @@ func (p *Project) agentMachine(ctx context.Context, a AgentRequest, old *state.R
 			m.link.Granted = append(slices.Clone(m.link.Granted), allowRequest(entry))
 		}
 	}
+	// A disk only grows, so the file's size would override a smaller --disk at the next start.
+	if spec.VM.DiskGiB = cmp.Or(flags.DiskGiB, spec.VM.DiskGiB); old != nil && old.Complete {
+		spec.VM.DiskGiB = old.Project.Applied.VM.DiskGiB
+	}
 	a.Dir, a.DirID = p.Dir, p.id
 	m.link.Applied, m.link.Agent = *spec, &a.Agent
 	flags.Egress, flags.Allow = nil, nil
