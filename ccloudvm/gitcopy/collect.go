@@ -40,10 +40,8 @@ type Collected struct {
 
 const (
 	// resultRef is the remote's ref that keeps the latest result, even if the user deletes its branch.
-	resultRef = "ccloudvm-result"
-	// defaultBranch gets work that Refresh finds before any Collect has named a branch.
-	defaultBranch = "ccloudvm-work"
-	mostCommits   = 100
+	resultRef   = "ccloudvm-result"
+	mostCommits = 100
 )
 
 // Commits counts the commits that the guest's HEAD has gained since the copy was sent.
@@ -69,7 +67,18 @@ func (c *Copy) Collect(ctx context.Context, g Guest, branch string) (Result, err
 	if err != nil {
 		return Result{}, err
 	}
-	return c.publish(ctx, g, h, branch)
+	var r Result
+	if h.work {
+		m := planMerge(ctx, c.Checkout(), c.Collected.Commit, h)
+		if err := c.setBranch(ctx, branch, m); err != nil {
+			return r, err
+		}
+		r = c.describe(ctx, h, m, c.Collected.Branch)
+	}
+	if r.Others, err = c.rescue(ctx, g, h.all); err != nil {
+		return r, err
+	}
+	return r, c.storeLargeFiles(ctx, h.all)
 }
 
 // Finish is Collect for a VM that is about to be deleted, and makes no local branch. Others has all
@@ -258,21 +267,6 @@ func (c *Copy) fetchPack(ctx context.Context, g Guest, commit string, known []st
 	return complete()
 }
 
-// publish puts a harvest on a branch, and fetches the other work.
-func (c *Copy) publish(ctx context.Context, g Guest, h harvest, branch string) (r Result, err error) {
-	if h.work {
-		m := planMerge(ctx, c.Checkout(), c.Collected.Commit, h)
-		if err := c.setBranch(ctx, branch, m); err != nil {
-			return r, err
-		}
-		r = c.describe(ctx, h, m, c.Collected.Branch)
-	}
-	if r.Others, err = c.rescue(ctx, g, h.all); err != nil {
-		return r, err
-	}
-	return r, c.storeLargeFiles(ctx, h.all)
-}
-
 // describe returns the result for a merge of the named branch.
 func (c *Copy) describe(ctx context.Context, h harvest, m merge, branch string) Result {
 	dir, commit := c.Checkout(), c.Collected.Commit
@@ -360,54 +354,4 @@ func (c *Copy) storeLargeFiles(ctx context.Context, all Work) error {
 		}
 	}
 	return nil
-}
-
-// Refresh makes the guest's copy equal to the checkout again, if that has changed since it was
-// sent. Ignored files stay. It first collects the guest's work, and does no more but report behind
-// unless the user has merged that work or has deleted its branch. No program should be writing to
-// the copy. The caller must save c, even after an error.
-func (c *Copy) Refresh(ctx context.Context, g Guest) (refreshed, behind bool, err error) {
-	if c.Checkout() != c.Dir {
-		return false, false, nil // the worktree is gone
-	}
-	s, err := readSource(ctx, c.Dir)
-	if err != nil {
-		return false, false, err
-	}
-	defer s.remove()
-	if stamp, err := c.inGuest(ctx, g, nil, "send.stamp"); err != nil || stamp == s.stamp {
-		return false, false, err
-	}
-	last := *cmp.Or(c.Collected, &Collected{})
-	h, err := c.harvest(ctx, g)
-	if err != nil {
-		return false, false, err
-	}
-	if h.work && !planMerge(ctx, c.Dir, c.Collected.Commit, h).merged {
-		if last.Branch == "" || last.Commit != c.Collected.Commit || resolve(ctx, c.Dir, "refs/heads/"+last.Branch) != "" {
-			_, err := c.publish(ctx, g, h, cmp.Or(last.Branch, defaultBranch))
-			return false, true, err
-		}
-	}
-	if h.work && !isAncestor(ctx, c.Dir, c.Collected.Commit, "HEAD") { // the next result takes resultRef
-		prefix := "refs/remotes/" + c.Remote + "/"
-		if _, err := git(ctx, c.Dir, "update-ref", "--no-deref", prefix+unused(c.refs(ctx, c.Remote), prefix, "ccloudvm-before-refresh"), c.Collected.Commit); err != nil {
-			return false, false, err
-		}
-	}
-	if _, err := c.rescue(ctx, g, h.all); err != nil {
-		return false, false, err
-	}
-	// The guest's branches may now be rewound, and with them the remote's at the next fetch.
-	if _, err := c.keepFetched(ctx, "before-refresh-"); err != nil {
-		return false, false, err
-	}
-	if err := c.send(ctx, g, s, true, "again"); err != nil {
-		return false, false, err
-	}
-	c.Collected = nil
-	if h.work && last.Branch != "" && resolve(ctx, c.Dir, "refs/heads/"+last.Branch) == last.Tip && isAncestor(ctx, c.Dir, last.Tip, "HEAD") {
-		c.Collected = &Collected{Remote: c.Remote, Branch: last.Branch, Tip: last.Tip} // the next result can have its name
-	}
-	return true, false, nil
 }

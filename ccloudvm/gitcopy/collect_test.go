@@ -178,6 +178,7 @@ func TestRefresh(t *testing.T) {
 		"merged":     {commit + "echo x >x; echo 2 >lib/f", "git merge -q agent", true, false},
 		"squashed":   {commit, "git merge -q --squash agent; git commit -qm squashed", true, false},
 		"discarded":  {commit, "git branch -qD agent; echo 2 >b", true, false},
+		"submodule":  {"", "echo 2 >b; echo 2 >\"$(echo ../it*)/lib/f\"", false, true},
 		"newer work": {commit, "git merge -q agent; echo 3 >\"$(echo ../it*)/a\"", false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -189,9 +190,10 @@ func TestRefresh(t *testing.T) {
 			if refreshed != s.refreshed || behind != s.behind || err != nil {
 				t.Fatalf("got %v, %v, %v", refreshed, behind, err)
 			}
-			if wantNoWork(t, c); !refreshed {
+			if !refreshed {
 				return
 			}
+			wantNoWork(t, c)
 			if got, want := shell(t, c.GuestDir, "[ -e build/x ]; "+state), shell(t, c.Dir, state); got != want {
 				t.Errorf("the copy has:\n%s\nand the checkout:\n%s", got, want)
 			}

@@ -176,9 +176,15 @@ const asPartial = `cd ..; mv app origin; git -C origin config uploadpack.allowFi
 `
 
 func TestAPartialCloneStaysPartial(t *testing.T) {
+	for _, filter := range []string{"blob:none", "tree:0"} {
+		t.Run(filter, func(t *testing.T) { testPartialClone(t, filter) })
+	}
+}
+
+func testPartialClone(t *testing.T, filter string) {
 	t.Parallel()
 	const missing = "git rev-list --objects --missing=print --branches | grep '^?' | sort"
-	c := checkout(t, committed+withDirectories+"echo 2 >a; git commit -qam 2; "+asPartial+"git sparse-checkout set web; git checkout -q main; echo draft >d")
+	c := checkout(t, committed+withDirectories+"echo 2 >a; git commit -qam 2; "+strings.Replace(asPartial, "blob:none", filter, 1)+"git sparse-checkout set web; git checkout -q main; echo draft >d")
 	want := shell(t, c.Dir, missing)
 	require.NoError(t, c.Send(t.Context(), here{}))
 	require.NoError(t, c.Register(t.Context(), "vm", c.GuestDir, "git"))

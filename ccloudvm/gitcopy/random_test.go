@@ -74,6 +74,7 @@ const (
 	readStored = `for r in . lib; do [ -e $r/.git ] || continue; (cd $r
 git log -p -m --text --no-renames --ignore-missing HEAD $REFS $(git stash list --format=%H) --; git diff --cached); done
 `
+	readAll = "REFS=--all\n" + readFiles + readStored + "cat .git/lfs/objects/*/*/* || :"
 )
 
 func wordsIn(t *testing.T, dir, script string) []string {
@@ -124,7 +125,7 @@ func playRound(t *testing.T, d *dice) {
 		written := wordsIn(t, c.GuestDir, "REFS='--branches --tags'\n"+readFiles+readStored)
 		hostHasAll := func() {
 			t.Helper()
-			wantWords(t, "the host", wordsIn(t, c.Dir, "REFS=--all\n"+readFiles+readStored+"cat .git/lfs/objects/*/*/* || :"), written)
+			wantWords(t, "the host", wordsIn(t, c.Dir, readAll), written)
 		}
 		if w, err := c.Unfetched(t.Context(), here{}); len(w) == 0 && err == nil {
 			hostHasAll()
@@ -148,5 +149,19 @@ func playRound(t *testing.T, d *dice) {
 		const tracked = "[ -e .git/rebase-merge ] || cat n a web/* new || :"
 		theirs := slices.DeleteFunc(wordsIn(t, c.GuestDir, tracked), func(w string) bool { return !strings.HasPrefix(w, "guest") })
 		wantWords(t, "the merged work tree", wordsIn(t, c.Dir, tracked), theirs)
+	}
+
+	if d.IntN(2) == 0 {
+		shell(t, c.Dir, "echo user-0- >last")
+		written := wordsIn(t, c.GuestDir, "REFS='--branches --tags'\n"+readFiles+readStored)
+		refreshed, behind, err := c.Refresh(t.Context(), here{})
+		if err != nil || !refreshed && !busy {
+			t.Fatalf("Refresh: %v, %v, %v", refreshed, behind, err)
+		}
+		wantWords(t, "after a refresh, the host", wordsIn(t, c.Dir, readAll), written)
+		const status = "git status --porcelain=v2 -uall | grep -v '^? r[0-9]'" // the guest's repositories stay
+		if got, want := shell(t, c.GuestDir, status+" || :"), shell(t, c.Dir, status); refreshed && got != want {
+			t.Errorf("the refreshed copy has:\n%s\nand the checkout:\n%s", got, want)
+		}
 	}
 }

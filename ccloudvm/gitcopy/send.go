@@ -66,9 +66,8 @@ func (c *Copy) send(ctx context.Context, g Guest, s *source, top bool, attempt s
 	for name, text := range s.operation.files {
 		extra["operation/"+name] = text
 	}
-	packing := []string{"pack-objects", "--revs", "--stdout", "--quiet", "--delta-base-offset"}
 	if len(partial) > 0 {
-		extra["partial"], packing = "", append(packing, "--missing=allow-any")
+		extra["partial"] = ""
 	}
 	format := map[int]string{40: "sha1", 64: "sha256"}[len(s.tree)]
 	had, err := c.feed(ctx, g, func(w io.Writer) error { return archive(ctx, w, s.snapshot, extra) }, "send.files", format, attempt)
@@ -90,15 +89,28 @@ func (c *Copy) send(ctx context.Context, g Guest, s *source, top bool, attempt s
 	} else if s.conflicts+s.intents != "" || s.index != resolve(ctx, c.Dir, "HEAD^{tree}") {
 		args = append(args, s.index, "index")
 	}
-	sent, err := c.feed(ctx, g, func(w io.Writer) error {
-		pack := s.command(ctx, packing...)
-		pack.Stdin, pack.Stdout = strings.NewReader(lines(objects)), w
-		return explain(pack.Run(), pack.Stderr)
-	}, "send.history", args...)
+	sent, err := c.feed(ctx, g, func(w io.Writer) error { return s.pack(ctx, w, lines(objects), len(partial) > 0) }, "send.history", args...)
 	if err == nil {
 		c.Sent = sent
 	}
 	return err
+}
+
+// pack writes the objects that revisions reach, as far as a partial clone has them.
+func (s *snapshot) pack(ctx context.Context, w io.Writer, revisions string, partial bool) (err error) {
+	pack := s.command(ctx, "pack-objects", "--stdout", "--quiet", "--delta-base-offset")
+	if partial { // pack-objects cannot walk past a missing tree
+		walk := s.command(ctx, "rev-list", "--objects", "--missing=allow-any", "--stdin")
+		walk.Stdin = strings.NewReader(revisions)
+		if revisions, err = output(walk); err != nil {
+			return err
+		}
+		revisions += "\n"
+	} else {
+		pack.Args = append(pack.Args, "--revs")
+	}
+	pack.Stdin, pack.Stdout = strings.NewReader(revisions), w
+	return explain(pack.Run(), pack.Stderr)
 }
 
 // settings returns the configuration of the guest's repository, as lines of key, tab and value.

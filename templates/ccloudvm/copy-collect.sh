@@ -3,7 +3,7 @@
 
 # Prints the number of commits that HEAD has gained.
 count() {
-  base=$(resolve "$sent^") || base=--branches
+  if resolve "$sent" > /dev/null; then base=$sent; else base=--branches; fi # an early copy cannot tell
   git rev-list --ignore-missing --count HEAD --not "$base" --remotes --
 }
 
