@@ -28,12 +28,14 @@ type Result struct {
 
 // Collected is what a later Collect needs to know of an earlier one.
 type Collected struct {
-	Remote string `json:"remote"`           // a clone of the VM has another one, and so does not own Branch
-	Branch string `json:"branch,omitempty"` // the host's branch
-	Tip    string `json:"tip,omitempty"`    // where Branch was put: at Commit, or at its merge with the host's HEAD
-	Commit string `json:"commit"`           // Work, joined with earlier results that Work does not descend from
-	Work   string `json:"work"`             // the guest's commits and edits, without the host's changes
-	Head   string `json:"head,omitempty"`   // the guest's HEAD
+	Remote  string `json:"remote"`            // a clone of the VM has another one, and so does not own Branch
+	Branch  string `json:"branch,omitempty"`  // the host's branch
+	Tip     string `json:"tip,omitempty"`     // where Branch was put: at Commit, or at its merge with the host's HEAD
+	Commit  string `json:"commit"`            // Work, joined with earlier results that Work does not descend from
+	Work    string `json:"work"`              // the guest's commits and edits, without the host's changes
+	Head    string `json:"head,omitempty"`    // the guest's HEAD
+	Base    string `json:"base,omitempty"`    // as in harvest; a restored snapshot may have another
+	Earlier string `json:"earlier,omitempty"` // the previous result, if Commit continues it
 	// Rewritten is set if the host's changes were removed from Work, so that it lacks their content.
 	Rewritten bool `json:"rewritten,omitempty"`
 }
@@ -114,7 +116,7 @@ type harvest struct {
 	all     Work
 	base    string            // the host's HEAD when the copy was sent; may be empty
 	mixed   map[string]string // the host's "mode id" of each file whose changes could not be removed
-	earlier string            // the previous result, if this one continues it
+	earlier string            // as in Collected
 	work    bool              // the guest has changed something
 }
 
@@ -143,7 +145,7 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	}
 	last := Collected{Commit: h.base, Head: h.base}
 	if earlier := c.Collected; earlier != nil && earlier.Remote == c.Remote {
-		if last.Branch, last.Tip = earlier.Branch, earlier.Tip; earlier.Commit != "" && resolve(ctx, dir, earlier.Commit+"^{commit}") != "" {
+		if last.Branch, last.Tip = earlier.Branch, earlier.Tip; earlier.Commit != "" && earlier.Base == h.base && resolve(ctx, dir, earlier.Commit+"^{commit}") != "" {
 			last = *earlier
 		}
 	}
@@ -181,7 +183,9 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		if err := c.fetchPack(ctx, g, work, known); err != nil {
 			return err
 		}
-		next.Commit = work
+		if next.Commit = work; last.Work != "" {
+			next.Earlier = last.Commit
+		}
 		// The guest has amended a commit, or has committed its edits. A merge must not apply both versions.
 		if last.Commit != "" && resolve(ctx, dir, last.Commit+"^{commit}") != "" && !isAncestor(ctx, dir, last.Commit, work) {
 			if next.Commit, err = commitTree(ctx, dir, "Replace the earlier version of the guest's work", work+"^{tree}", last.Commit, work); err != nil {
@@ -192,10 +196,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	if _, err := git(ctx, dir, "update-ref", "--no-deref", "refs/remotes/"+c.Remote+"/"+resultRef, next.Commit); err != nil {
 		return err
 	}
-	if h.work = true; last.Work != "" {
-		h.earlier = last.Commit
-	}
-	next.Remote, next.Work, next.Head, next.Rewritten = c.Remote, work, head, len(replaced) > 0
+	h.work, h.earlier = true, next.Earlier
+	next.Remote, next.Work, next.Head, next.Base, next.Rewritten = c.Remote, work, head, h.base, len(replaced) > 0
 	c.Collected = &next
 	fetched := make(map[string]string)
 	for _, i := range h.all {

@@ -67,6 +67,8 @@ func TestCollect(t *testing.T) {
 		{row{name: "removed by the user", guest: "echo work >a", after: "git rm -q a"}, "", "work\n", "cat a", ""},
 		{row{name: "committed meanwhile", before: "sed -i 2s/$/mine/ n; echo draft >d", guest: "sed -i 19s/$/work/ n; " + all, after: all}, plain, "2mine\n19work\n", "grep '[a-z]' n", ""},
 		{row{name: "the same line, committed", before: "echo mine >a; echo mine >d", guest: "echo work | tee -a a d; " + all, after: all}, plain, "mine\nwork\nmine\nwork\n", "cat a d", ""},
+		{row{name: "amended by the user", guest: "sed -i 19s/$/work/ n", after: "sed -i 2s/$/mine/ n; git commit -qa --amend -m n"}, plain, "2mine\n19work\n", "grep '[a-z]' n", ""},
+		{row{name: "no longer tracked", before: "git rm -q --cached b; sed -i 2s/$/mine/ n", guest: "sed -i 19s/$/work/ n"}, "", "D  b\n M n\n?? b\n", "", ""},
 		{row{name: "committed and pushed", before: "echo mine >a", after: all + "git push -q vm main; cd ../it*; " + commit}, plain, "mine\nwork\n", "cat a w", ""},
 		{row{name: "committed and staged", guest: commit, after: "echo 2 >a; " + all + "echo 2 >b; git add b; git config merge.ff false"}, "", "M  b\n", "", ""},
 		{row{name: "another branch on the host", guest: commit, after: "git switch -qc other HEAD^; echo 2 >a; " + all}, plain, "work\n", "cat w", ""},
@@ -95,6 +97,29 @@ func TestCollect(t *testing.T) {
 				t.Errorf("after the merge: %+v, %v", r, err)
 			}
 		})
+	}
+}
+
+func TestCollectAfterASquash(t *testing.T) {
+	t.Parallel()
+	c := row{guest: "echo 2 >a"}.play(t)
+	collect(t, c)
+	shell(t, c.Dir, "git merge -q --squash agent; git commit -qm squashed")
+	if r := collect(t, c); r.Merge != "" {
+		t.Errorf("got %+v", r)
+	}
+	shell(t, c.GuestDir, "echo 3 >a")
+	typeLine(t, c, collect(t, c))
+	shell(t, c.Dir, "grep 3 a")
+}
+
+func TestCollectBeforeTheFirstCommit(t *testing.T) {
+	t.Parallel()
+	c := send(t, "git init -q app; cd app; echo mine | tee a b")
+	shell(t, c.GuestDir, "echo work | tee -a a w; git add -A; git commit -qm first")
+	typeLine(t, c, collect(t, c))
+	if got := shell(t, c.Dir, "git ls-files; cat a a.orig b"); got != "a\nw\nmine\nwork\nmine\nmine\n" {
+		t.Errorf("the host has %q", got)
 	}
 }
 

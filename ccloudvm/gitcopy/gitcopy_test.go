@@ -436,6 +436,15 @@ git add -A; git write-tree; git reset -q`))
 		shell(t, c.GuestDir, "echo work | tee -a lib/deep/f")
 		wantRescue(t, c, `"TOP/lib/deep/f"`, "ccloudvm-lib-edits")
 	})
+	t.Run("collect", func(t *testing.T) {
+		t.Parallel()
+		c := earlier(t)
+		shell(t, c.GuestDir, commit+"echo 2 >a")
+		typeLine(t, c, collect(t, c))
+		if got := shell(t, c.Dir, "git diff --name-only HEAD~2"); got != "a\nw\n" {
+			t.Errorf("the merge has changed %q", got)
+		}
+	})
 	t.Run("draft", func(t *testing.T) {
 		t.Parallel()
 		c := earlier(t)
@@ -498,6 +507,9 @@ func TestTheGuestsAnswersAreChecked(t *testing.T) {
 		liar("in\t..\nedits\t" + id + "\toutside\t" + secret), liar("in\t.\nedits\t" + id + "\tup/outside\t" + secret),
 		liar("in\t.\nref\t" + id + "\trefs/heads/a:refs/heads/b\x1b\t"),
 	} {
+		if r, err := c.Collect(t.Context(), answer, "agent"); err == nil || strings.Contains(err.Error(), "\x1b") {
+			t.Errorf("%q: got %+v, %q", answer, r, err)
+		}
 		if refs, err := c.Rescue(t.Context(), answer); err == nil || strings.Contains(err.Error(), "\x1b") {
 			t.Errorf("%q: got %q, %q", answer, refs, err)
 		}

@@ -165,8 +165,14 @@ func planMerge(ctx context.Context, dir, commit string, h harvest) merge {
 }
 
 // settle resolves conflicts that arise because both sides have the same change in different commits:
-// the user has squashed an earlier result, or has committed what the guest went on to edit.
+// the user has amended the commit that the guest began with, has squashed an earlier result, or has
+// committed what the guest went on to edit.
 func settle(ctx context.Context, dir, base, head, commit string, conflicts []string, h harvest) string {
+	if h.base != "" && isAncestor(ctx, dir, base, h.base) && isAncestor(ctx, dir, h.base, commit) {
+		if kept, err := git(ctx, dir, "for-each-ref", "--contains", h.base, "--no-contains", cmp.Or(h.earlier, commit), "refs/heads"); kept == "" && err == nil {
+			base = h.base
+		}
+	}
 	if h.earlier != "" && !isAncestor(ctx, dir, h.earlier, head) {
 		if tree, _ := mergeTrees(ctx, dir, head, h.earlier); tree == resolve(ctx, dir, head+"^{tree}") {
 			base = h.earlier

@@ -1,5 +1,5 @@
 # Continues copy-common.sh: receives a checkout from the host.
-# shellcheck disable=SC2154 # copy-common.sh sets the variables
+# shellcheck disable=SC2154,SC2164 # copy-common.sh sets the variables, and -e
 
 make_top() {
   [ -d "$top" ] || mkdir -p "$top" 2> /dev/null || sudo -n install -d -o "$(id -u)" -g "$(id -g)" "$top"
