@@ -28,22 +28,22 @@ type Result struct {
 
 // Collected is what a later Collect needs to know of an earlier one.
 type Collected struct {
-	Remote string `json:"remote"`           // a clone of the VM has another one, and so does not own Branch
-	Branch string `json:"branch,omitempty"` // the host's branch
-	Tip    string `json:"tip,omitempty"`    // where Branch was put: at Commit, or at its merge with the host's HEAD
-	Commit string `json:"commit"`           // Work, joined with earlier results that Work does not descend from
-	Work   string `json:"work"`             // the guest's commits and edits, without the host's changes
-	Head   string `json:"head,omitempty"`   // the guest's HEAD
+	Remote  string `json:"remote"`            // a clone of the VM has another one, and so does not own Branch
+	Branch  string `json:"branch,omitempty"`  // the host's branch
+	Tip     string `json:"tip,omitempty"`     // where Branch was put: at Commit, or at its merge with the host's HEAD
+	Commit  string `json:"commit"`            // Work, joined with earlier results that Work does not descend from
+	Work    string `json:"work"`              // the guest's commits and edits, without the host's changes
+	Head    string `json:"head,omitempty"`    // the guest's HEAD
+	Base    string `json:"base,omitempty"`    // as in harvest; a restored snapshot may have another
+	Earlier string `json:"earlier,omitempty"` // the previous result, if Commit continues it
 	// Rewritten is set if the host's changes were removed from Work, so that it lacks their content.
 	Rewritten bool `json:"rewritten,omitempty"`
 }
 
 const (
 	// resultRef is the remote's ref that keeps the latest result, even if the user deletes its branch.
-	resultRef = "ccloudvm-result"
-	// defaultBranch gets work that Refresh finds before any Collect has named a branch.
-	defaultBranch = "ccloudvm-work"
-	mostCommits   = 100
+	resultRef   = "ccloudvm-result"
+	mostCommits = 100
 )
 
 // Commits counts the commits that the guest's HEAD has gained since the copy was sent.
@@ -69,7 +69,18 @@ func (c *Copy) Collect(ctx context.Context, g Guest, branch string) (Result, err
 	if err != nil {
 		return Result{}, err
 	}
-	return c.publish(ctx, g, h, branch)
+	var r Result
+	if h.work {
+		m := planMerge(ctx, c.Checkout(), c.Collected.Commit, h)
+		if err := c.setBranch(ctx, branch, m); err != nil {
+			return r, err
+		}
+		r = c.describe(ctx, h, m, c.Collected.Branch)
+	}
+	if r.Others, err = c.rescue(ctx, g, h.all); err != nil {
+		return r, err
+	}
+	return r, c.storeLargeFiles(ctx, h.all)
 }
 
 // Finish is Collect for a VM that is about to be deleted, and makes no local branch. Others has all
@@ -105,7 +116,7 @@ type harvest struct {
 	all     Work
 	base    string            // the host's HEAD when the copy was sent; may be empty
 	mixed   map[string]string // the host's "mode id" of each file whose changes could not be removed
-	earlier string            // the previous result, if this one continues it
+	earlier string            // as in Collected
 	work    bool              // the guest has changed something
 }
 
@@ -134,7 +145,7 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	}
 	last := Collected{Commit: h.base, Head: h.base}
 	if earlier := c.Collected; earlier != nil && earlier.Remote == c.Remote {
-		if last.Branch, last.Tip = earlier.Branch, earlier.Tip; earlier.Commit != "" && resolve(ctx, dir, earlier.Commit+"^{commit}") != "" {
+		if last.Branch, last.Tip = earlier.Branch, earlier.Tip; earlier.Commit != "" && earlier.Base == h.base && resolve(ctx, dir, earlier.Commit+"^{commit}") != "" {
 			last = *earlier
 		}
 	}
@@ -172,7 +183,9 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		if err := c.fetchPack(ctx, g, work, known); err != nil {
 			return err
 		}
-		next.Commit = work
+		if next.Commit = work; last.Work != "" {
+			next.Earlier = last.Commit
+		}
 		// The guest has amended a commit, or has committed its edits. A merge must not apply both versions.
 		if last.Commit != "" && resolve(ctx, dir, last.Commit+"^{commit}") != "" && !isAncestor(ctx, dir, last.Commit, work) {
 			if next.Commit, err = commitTree(ctx, dir, "Replace the earlier version of the guest's work", work+"^{tree}", last.Commit, work); err != nil {
@@ -183,10 +196,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	if _, err := git(ctx, dir, "update-ref", "--no-deref", "refs/remotes/"+c.Remote+"/"+resultRef, next.Commit); err != nil {
 		return err
 	}
-	if h.work = true; last.Work != "" {
-		h.earlier = last.Commit
-	}
-	next.Remote, next.Work, next.Head, next.Rewritten = c.Remote, work, head, len(replaced) > 0
+	h.work, h.earlier = true, next.Earlier
+	next.Remote, next.Work, next.Head, next.Base, next.Rewritten = c.Remote, work, head, h.base, len(replaced) > 0
 	c.Collected = &next
 	fetched := make(map[string]string)
 	for _, i := range h.all {
@@ -256,21 +267,6 @@ func (c *Copy) fetchPack(ctx context.Context, g Guest, commit string, known []st
 		return errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	return complete()
-}
-
-// publish puts a harvest on a branch, and fetches the other work.
-func (c *Copy) publish(ctx context.Context, g Guest, h harvest, branch string) (r Result, err error) {
-	if h.work {
-		m := planMerge(ctx, c.Checkout(), c.Collected.Commit, h)
-		if err := c.setBranch(ctx, branch, m); err != nil {
-			return r, err
-		}
-		r = c.describe(ctx, h, m, c.Collected.Branch)
-	}
-	if r.Others, err = c.rescue(ctx, g, h.all); err != nil {
-		return r, err
-	}
-	return r, c.storeLargeFiles(ctx, h.all)
 }
 
 // describe returns the result for a merge of the named branch.
@@ -360,54 +356,4 @@ func (c *Copy) storeLargeFiles(ctx context.Context, all Work) error {
 		}
 	}
 	return nil
-}
-
-// Refresh makes the guest's copy equal to the checkout again, if that has changed since it was
-// sent. Ignored files stay. It first collects the guest's work, and does no more but report behind
-// unless the user has merged that work or has deleted its branch. No program should be writing to
-// the copy. The caller must save c, even after an error.
-func (c *Copy) Refresh(ctx context.Context, g Guest) (refreshed, behind bool, err error) {
-	if c.Checkout() != c.Dir {
-		return false, false, nil // the worktree is gone
-	}
-	s, err := readSource(ctx, c.Dir)
-	if err != nil {
-		return false, false, err
-	}
-	defer s.remove()
-	if stamp, err := c.inGuest(ctx, g, nil, "send.stamp"); err != nil || stamp == s.stamp {
-		return false, false, err
-	}
-	last := *cmp.Or(c.Collected, &Collected{})
-	h, err := c.harvest(ctx, g)
-	if err != nil {
-		return false, false, err
-	}
-	if h.work && !planMerge(ctx, c.Dir, c.Collected.Commit, h).merged {
-		if last.Branch == "" || last.Commit != c.Collected.Commit || resolve(ctx, c.Dir, "refs/heads/"+last.Branch) != "" {
-			_, err := c.publish(ctx, g, h, cmp.Or(last.Branch, defaultBranch))
-			return false, true, err
-		}
-	}
-	if h.work && !isAncestor(ctx, c.Dir, c.Collected.Commit, "HEAD") { // the next result takes resultRef
-		prefix := "refs/remotes/" + c.Remote + "/"
-		if _, err := git(ctx, c.Dir, "update-ref", "--no-deref", prefix+unused(c.refs(ctx, c.Remote), prefix, "ccloudvm-before-refresh"), c.Collected.Commit); err != nil {
-			return false, false, err
-		}
-	}
-	if _, err := c.rescue(ctx, g, h.all); err != nil {
-		return false, false, err
-	}
-	// The guest's branches may now be rewound, and with them the remote's at the next fetch.
-	if _, err := c.keepFetched(ctx, "before-refresh-"); err != nil {
-		return false, false, err
-	}
-	if err := c.send(ctx, g, s, true, "again"); err != nil {
-		return false, false, err
-	}
-	c.Collected = nil
-	if h.work && last.Branch != "" && resolve(ctx, c.Dir, "refs/heads/"+last.Branch) == last.Tip && isAncestor(ctx, c.Dir, last.Tip, "HEAD") {
-		c.Collected = &Collected{Remote: c.Remote, Branch: last.Branch, Tip: last.Tip} // the next result can have its name
-	}
-	return true, false, nil
 }
