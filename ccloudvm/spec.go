@@ -129,7 +129,7 @@ const (
 	EgressAny  = "any"  // allows everything, and overrides an inherited list
 )
 
-// Restricted reports whether the guest can connect only through the filtering proxy.
+// Restricted reports whether the guest can connect only to listed hosts.
 func (e Egress) Restricted() bool { return len(e) > 1 || len(e) == 1 && e[0] != EgressAny }
 
 // Or returns e, or other if e is unset.

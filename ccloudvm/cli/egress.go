@@ -107,7 +107,7 @@ func entries(flag string, values []string) (list ccloudvm.Egress, err error) {
 	return list, nil
 }
 
-// handOver is the command that QEMU runs for each connection of a sandboxed guest.
+// handOver is the command that QEMU runs for each connection of a sandbox on its user network.
 func handOver() *cli.Command {
 	return &cli.Command{
 		Name: supervisor.HandOverCommand, ArgsUsage: "SOCKET", Usage: "Pass standard input to an instance's egress proxy", Hidden: true,
@@ -118,7 +118,7 @@ func handOver() *cli.Command {
 	}
 }
 
-// egressLog prints the requests that an instance's proxy refused.
+// egressLog prints what a sandbox was refused.
 func (c *command) egressLog(m *instance.Manager, name string) error {
 	r, err := m.Record(name)
 	if err != nil {

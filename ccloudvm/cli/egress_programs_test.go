@@ -165,6 +165,20 @@ func (p *binary) checkNetworkLasts(address netip.Addr) {
 	p.must("delete", "fork")
 	p.must("resume")
 	works("box", "after a suspension")
+
+	// A login needs a supervisor, also if the caller lacks a key. A later caller supplies that.
+	withKey := *p
+	withKey.env = append(slices.Clip(p.env), "TEST_KEY=made-up")
+	withKey.must("edit", "--secret", "TEST_KEY=registry.test")
+	p.killSupervisor("box")
+	works("box", "without the key")
+	secured := []string{"run", "--", "curl", "-sS", "https://registry.test"}
+	if p.call("", secured...); !strings.Contains(p.said, "TEST_KEY was not set") {
+		p.t.Error("the missing key is not named")
+	}
+	if code, out := withKey.call("", secured...); code != 0 || !strings.Contains(out, "registry.test:443 is allowed, but unreachable: dial") {
+		p.t.Errorf("with the key, the host must try to connect: %q", out) // nothing serves HTTPS
+	}
 }
 
 // TestDevelopmentVMSandboxOfTheLastRelease takes over a sandbox on QEMU's user network.

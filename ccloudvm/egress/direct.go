@@ -67,8 +67,8 @@ func (p *Proxy) destination(address netip.AddrPort) (to rule, host string) {
 	return to, address.Addr().String()
 }
 
-// Connect serves a TCP connection of the guest as if it were a CONNECT request. It calls accept only
-// if the destination is allowed. At [Address], it serves the HTTP proxy.
+// Connect serves a TCP connection of the guest as if it were a CONNECT request. It calls accept
+// only if the destination is allowed. At [Address], it serves the HTTP proxy.
 func (p *Proxy) Connect(ctx context.Context, address netip.AddrPort, accept func() (net.Conn, error)) {
 	if address == Address {
 		if conn, err := accept(); err == nil {

@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// An interception serves a connection to a host that has secrets. It terminates the guest's TLS, and
-// relays the requests over a verified connection of its own.
+// An interception serves a connection to a host that has secrets. It terminates the guest's TLS,
+// and relays the requests over a verified connection of its own.
 type interception struct {
 	*Proxy
 	route   *route

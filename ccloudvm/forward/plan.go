@@ -24,7 +24,7 @@ type Config struct {
 	Auto      bool
 	Private   []uint16 // guest ports that get no automatic forward
 	Localhost Localhost
-	// Restricted is set for a sandbox, whose network drops UDP. Static forwards are then relayed too.
+	// Restricted is set for a sandbox, whose network drops UDP. Its static forwards are relayed.
 	Restricted bool
 }
 

@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	dnsPort      = 53
-	dnsTTL       = 60 // seconds
+	dnsPort = 53
+	dnsTTL  = 60 // seconds
+	// maxQueries bounds the replies that wait for a guest. Each costs more memory than its size.
+	maxQueries   = 100
 	dnsIdleLimit = 30 * time.Second
 )
 
@@ -47,7 +49,8 @@ func (s *Stack) answerDNS(message []byte) []byte {
 // serveDNS answers the queries on a TCP connection.
 func (s *Stack) serveDNS(conn net.Conn) {
 	framed, query := &dns.Conn{Conn: conn}, make([]byte, maxQuery)
-	for conn.SetDeadline(time.Now().Add(dnsIdleLimit)) == nil {
+	for range maxQueries {
+		_ = conn.SetDeadline(time.Now().Add(dnsIdleLimit)) // it cannot fail
 		n, err := framed.Read(query)
 		if err != nil {
 			return

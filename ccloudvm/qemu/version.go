@@ -23,7 +23,7 @@ func (p Prober) banner(ctx context.Context) string {
 	return string(banner)
 }
 
-// versionBefore returns the version in a banner if it is older than the given one, and otherwise "".
+// versionBefore returns the version in a banner if it is older than the given one, or else "".
 func versionBefore(banner string, major, minor int) string {
 	var hasMajor, hasMinor int
 	if _, err := fmt.Sscanf(banner, "QEMU emulator version %d.%d", &hasMajor, &hasMinor); err != nil || hasMajor > major || hasMajor == major && hasMinor >= minor {

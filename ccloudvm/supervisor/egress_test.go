@@ -1,7 +1,11 @@
 package supervisor
 
 import (
+	"errors"
+	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,5 +44,32 @@ func TestSandboxMachine(t *testing.T) {
 				t.Errorf("%s: that the arguments have %q is %t", name, word, has)
 			}
 		}
+	}
+}
+
+// oldQEMU pretends to be QEMU 6.2. %s is the real one.
+const oldQEMU = `#!/bin/sh
+case "$*" in
+-version) echo QEMU emulator version 6.2.0 ;;
+*dgram*) exit 1 ;;
+*) exec %s "$@" ;;
+esac`
+
+func TestSandboxWithAnOldQEMU(t *testing.T) {
+	require.QEMU(t)
+	s, dir := bareSupervisor(t), t.TempDir()
+	program := s.record.Arch().QEMU
+	installed, err := exec.LookPath(program)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, program), fmt.Appendf(nil, oldQEMU, installed), 0o700))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	require.NoError(t, exec.Command("qemu-img", "create", "-f", "qcow2", s.layout.File("vm", state.DiskFile), "1M").Run())
+	require.NoError(t, os.WriteFile(s.layout.File("vm", state.SeedFile), make([]byte, 2048), 0o600))
+	s.record.Accelerator, s.record.Spec.VM.Egress = "tcg", ccloudvm.Egress{ccloudvm.EgressNone}
+	p, err := s.start(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(p.Kill(), p.Wait(t.Context()), s.forRelay.Close(), s.forSecrets.Close()))
+	if command, _ := os.ReadFile(s.layout.File("vm", "qemu.command")); s.run.Netstack || !strings.Contains(string(command), "restrict=on") {
+		t.Errorf("it is noted as %+v, and runs as %s", s.run, command)
 	}
 }

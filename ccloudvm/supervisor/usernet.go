@@ -12,8 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// A sandbox stays on QEMU's user network, and reaches only the HTTP proxy (ADR 96), if its RAM comes
-// from an earlier release or QEMU is older than 7.2.
+// A sandbox stays on QEMU's user network, and reaches only the HTTP proxy (ADR 96), if its RAM
+// comes from an earlier release or QEMU is older than 7.2.
 
 // HandOverCommand is the hidden command that calls [egress.HandOver] with its standard input.
 const HandOverCommand = "hand-over"
