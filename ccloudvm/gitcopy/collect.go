@@ -36,12 +36,14 @@ type Collected struct {
 	Head    string `json:"head,omitempty"`    // the guest's HEAD
 	Base    string `json:"base,omitempty"`    // as in harvest; a restored snapshot may have another
 	Earlier string `json:"earlier,omitempty"` // the previous result, if Commit continues it
-	// Rewritten is set if the host's changes were removed from Work, so that it lacks their content.
+	// Rewritten is set if the host's changes were removed from Work, so that it lacks their
+	// content.
 	Rewritten bool `json:"rewritten,omitempty"`
 }
 
 const (
-	// resultRef is the remote's ref that keeps the latest result, even if the user deletes its branch.
+	// resultRef is the remote's ref that keeps the latest result, even if the user deletes its
+	// branch.
 	resultRef   = "ccloudvm-result"
 	mostCommits = 100
 )
@@ -186,7 +188,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		if next.Commit = work; last.Work != "" {
 			next.Earlier = last.Commit
 		}
-		// The guest has amended a commit, or has committed its edits. A merge must not apply both versions.
+		// The guest has amended a commit, or has committed its edits. A merge must not apply both
+		// versions.
 		if last.Commit != "" && resolve(ctx, dir, last.Commit+"^{commit}") != "" && !isAncestor(ctx, dir, last.Commit, work) {
 			if next.Commit, err = commitTree(ctx, dir, "Replace the earlier version of the guest's work", work+"^{tree}", last.Commit, work); err != nil {
 				return err
@@ -210,8 +213,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 }
 
 // knownCommits returns the commits from base to tip that are part of the host's own history, each
-// after a ^. The guest has them from a push, or from another branch. The branch of an earlier result
-// does not count.
+// after a ^. The guest has them from a push, or from another branch. The branch of an earlier
+// result does not count.
 func (c *Copy) knownCommits(ctx context.Context, g Guest, tip, base, branch string) (known []string, err error) {
 	list, err := c.inGuest(ctx, g, nil, "collect.commits", tip, base)
 	if err != nil {
@@ -287,7 +290,8 @@ func (c *Copy) describe(ctx context.Context, h harvest, m merge, branch string) 
 	return r
 }
 
-// setBranch moves the branch of the earlier result if the user has left it alone, or makes a new one.
+// setBranch moves the branch of the earlier result if the user has left it alone, or makes a new
+// one.
 func (c *Copy) setBranch(ctx context.Context, wanted string, m merge) error {
 	dir, next := c.Checkout(), *c.Collected
 	list, err := git(ctx, dir, "for-each-ref", "--format=%(refname:lstrip=2) %(objectname) %(if)%(worktreepath)%(then)used%(else)free%(end)", "refs/heads")
@@ -325,8 +329,8 @@ func (c *Copy) setBranch(ctx context.Context, wanted string, m merge) error {
 
 var numbered = lazyregexp.New(`^(-[0-9]+)?$`)
 
-// storeLargeFiles moves fetched LFS objects into the host's store, where a merge needs them. Git LFS
-// names each by its own hash.
+// storeLargeFiles moves fetched LFS objects into the host's store, where a merge needs them. Git
+// LFS names each by its own hash.
 func (c *Copy) storeLargeFiles(ctx context.Context, all Work) error {
 	dir := c.Checkout()
 	if _, err := git(ctx, dir, "config", "filter.lfs.clean"); err != nil {

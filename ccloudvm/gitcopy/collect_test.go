@@ -11,7 +11,8 @@ import (
 // withLongFile adds a file in which two sides can change distant lines.
 const withLongFile = "seq 20 >n; git add n; git commit -qm n\n"
 
-// collect collects twice, and checks that this changes nothing in the guest and leaves no work there.
+// collect collects twice, and checks that this changes nothing in the guest and leaves no work
+// there.
 func collect(t *testing.T, c *Copy) Result {
 	t.Helper()
 	const state = "git rev-parse -q --verify HEAD || :; git status --porcelain; git ls-files --stage; git branch"

@@ -1,8 +1,8 @@
 // Package gitcopy gives a guest a clone of a checkout instead of a mount, and takes its work back
 // through a git remote (ADR 130). Of the host's directory it changes only that remote's
-// configuration and refs, and the branch that Collect makes. The guest is not trusted: the host runs
-// git in no directory that it names, and reads a file that it names only to compare it, and only
-// inside the checkout.
+// configuration and refs, and the branch that Collect makes. The guest is not trusted: the host
+// runs git in no directory that it names, and reads a file that it names only to compare it, and
+// only inside the checkout.
 package gitcopy
 
 import (
@@ -29,7 +29,8 @@ type Copy struct {
 	Sent string `json:"sent,omitempty"`
 	// Repository is the main checkout or the bare repository, if Dir is a linked worktree.
 	Repository string `json:"repository,omitempty"`
-	// Fetched maps ids in the guest to the commits that brought their work to the host, if these differ.
+	// Fetched maps ids in the guest to the commits that brought their work to the host, if these
+	// differ.
 	Fetched map[string]string `json:"fetched,omitempty"`
 	// Collected is the latest result of Collect since the copy was sent.
 	Collected *Collected `json:"collected,omitempty"`

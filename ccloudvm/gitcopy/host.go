@@ -26,7 +26,8 @@ func (c *Copy) lacking(ctx context.Context, w Work) (Work, error) {
 	w = slices.Clone(w)
 	rewritten := c.Collected != nil && c.Collected.Rewritten
 	w = slices.DeleteFunc(w, func(i item) bool { return i.kind == "head" || i.kind == "sent" && !rewritten })
-	// The commits of sent items hold the same drafts, without the history that Collect has replaced.
+	// The commits of sent items hold the same drafts, without the history that Collect has
+	// replaced.
 	sent := make(map[string]bool)
 	for n, i := range w {
 		if i.kind == "sent" {

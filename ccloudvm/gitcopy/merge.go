@@ -23,7 +23,8 @@ func emptyTree(ctx context.Context, dir string) string {
 	return id
 }
 
-// commitTree makes a commit with the date of its newest parent, so that the same call gives the same id.
+// commitTree makes a commit with the date of its newest parent, so that the same call gives the
+// same id.
 func commitTree(ctx context.Context, dir, message, tree string, parents ...string) (string, error) {
 	newest, err := git(ctx, dir, append([]string{"rev-list", "--no-walk", "--max-count=1", "--timestamp"}, parents...)...)
 	if err != nil {
@@ -57,8 +58,8 @@ func editTree(ctx context.Context, dir, tree, input string, args ...string) (id 
 	return id, err
 }
 
-// mergeTrees returns the tree of a clean merge of two commits, or else the paths with conflicts. Both
-// are empty if git cannot tell, as before version 2.38.
+// mergeTrees returns the tree of a clean merge of two commits, or else the paths with conflicts.
+// Both are empty if git cannot tell, as before version 2.38.
 func mergeTrees(ctx context.Context, dir, ours, theirs string) (tree string, conflicts []string) {
 	out, err := git(ctx, dir, "merge-tree", "--write-tree", "--allow-unrelated-histories", "-z", "--name-only", "--no-messages", ours, theirs)
 	switch list := fields(out); {
@@ -101,8 +102,9 @@ func (m merge) line(branch string) string {
 	return strings.Join(commands, " && ")
 }
 
-// planMerge finds the commands that merge a commit and lose nothing of the user's. It changes no ref,
-// index or file. If git cannot predict the merge, the plan is a plain one, which git may refuse.
+// planMerge finds the commands that merge a commit and lose nothing of the user's. It changes no
+// ref, index or file. If git cannot predict the merge, the plan is a plain one, which git may
+// refuse.
 func planMerge(ctx context.Context, dir, commit string, h harvest) merge {
 	m, head := merge{tip: commit}, resolve(ctx, dir, "HEAD")
 	if m.merged = head != "" && isAncestor(ctx, dir, commit, head); m.merged {
@@ -164,9 +166,9 @@ func planMerge(ctx context.Context, dir, commit string, h harvest) merge {
 	return m
 }
 
-// settle resolves conflicts that arise because both sides have the same change in different commits:
-// the user has amended the commit that the guest began with, has squashed an earlier result, or has
-// committed what the guest went on to edit.
+// settle resolves conflicts that arise because both sides have the same change in different
+// commits: the user has amended the commit that the guest began with, has squashed an earlier
+// result, or has committed what the guest went on to edit.
 func settle(ctx context.Context, dir, base, head, commit string, conflicts []string, h harvest) string {
 	if h.base != "" && isAncestor(ctx, dir, base, h.base) && isAncestor(ctx, dir, h.base, commit) {
 		if kept, err := git(ctx, dir, "for-each-ref", "--contains", h.base, "--no-contains", cmp.Or(h.earlier, commit), "refs/heads"); kept == "" && err == nil {

@@ -16,7 +16,8 @@ import (
 )
 
 // TestRandomWork makes a random checkout, and random work in its copy. Each write has a word of its
-// own, by which the test finds it on the host. SEED selects the first round, and ROUNDS their number.
+// own, by which the test finds it on the host. SEED selects the first round, and ROUNDS their
+// number.
 func TestRandomWork(t *testing.T) {
 	require.Command(t, "git-lfs")
 	t.Setenv("GIT_CONFIG_SYSTEM", t.TempDir()+"/config")
@@ -43,7 +44,8 @@ type dice struct {
 	words int
 }
 
-// steps returns up to most of the templates, each of which may fail. FILE, LINE and WORD are filled in.
+// steps returns up to most of the templates, each of which may fail. FILE, LINE and WORD are filled
+// in.
 func (d *dice) steps(author string, most int, templates ...string) (script string) {
 	files := []string{"n", "n", "n", "a", "web/f", "api/f", "new", "'web/n é'", "l.png", "lib/f"}
 	for range d.IntN(most + 1) {

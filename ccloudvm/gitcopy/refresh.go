@@ -36,7 +36,8 @@ func (c *Copy) Refresh(ctx context.Context, g Guest) (refreshed, behind bool, er
 			return false, true, c.setBranch(ctx, cmp.Or(last.Branch, defaultBranch), m)
 		}
 	}
-	// Edits that no branch has, as in a submodule, stay until a Collect has told the user about them.
+	// Edits that no branch has, as in a submodule, stay until a Collect has told the user about
+	// them.
 	other, err := c.lacking(ctx, h.all)
 	if behind = slices.ContainsFunc(other, func(i item) bool { return !i.isDraft() && (i.kind == "edits" || i.kind == "staged") }); behind || err != nil {
 		return false, behind, err

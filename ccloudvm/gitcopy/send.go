@@ -23,8 +23,8 @@ import (
 const detachedBranch = "refs/heads/ccloudvm"
 
 // Send gives the guest the checkout's branches and tags, its index, any unfinished merge or rebase,
-// and all files that git does not ignore, and does the same for each submodule. The guest checks out
-// what the host's git would commit, so the two agree about what is edited, whatever filters and
+// and all files that git does not ignore, and does the same for each submodule. The guest checks
+// out what the host's git would commit, so the two agree about what is edited, whatever filters and
 // settings the host has. The host's configuration, hooks and stashes stay behind.
 func (c *Copy) Send(ctx context.Context, g Guest) error {
 	s, err := readSource(ctx, c.Dir)
@@ -115,7 +115,8 @@ func (s *snapshot) pack(ctx context.Context, w io.Writer, revisions string, part
 
 // settings returns the configuration of the guest's repository, as lines of key, tab and value.
 func settings(ctx context.Context, dir string, partial []string) string {
-	// The guest has the LFS objects of one tree. Other versions of a file are checked out as pointers.
+	// The guest has the LFS objects of one tree. Other versions of a file are checked out as
+	// pointers.
 	list := []string{"lfs.skipDownloadErrors\ttrue", "receive.denyCurrentBranch\tupdateInstead", "receive.shallowUpdate\ttrue"}
 	sparse, _ := git(ctx, dir, "config", "--type=bool", "--get-regexp", `^core\.sparsecheckout(cone)?$`) // it fails if there are none
 	for line := range strings.Lines(sparse) {
@@ -157,8 +158,8 @@ func (c *Copy) feed(ctx context.Context, g Guest, write func(io.Writer) error, f
 	return out, nil
 }
 
-// archive writes what a pack cannot hold: the inputs of history in copy-send.sh, some files of .git,
-// the snapshot's LFS objects, and the files of untracked repositories.
+// archive writes what a pack cannot hold: the inputs of history in copy-send.sh, some files of
+// .git, the snapshot's LFS objects, and the files of untracked repositories.
 func archive(ctx context.Context, w io.Writer, s *snapshot, inputs map[string]string) error {
 	extra := make(map[string]string)
 	for name, text := range inputs {

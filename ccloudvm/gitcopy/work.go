@@ -219,7 +219,8 @@ func (c *Copy) rescue(ctx context.Context, g Guest, all Work) (refs []string, er
 	return append(refs, more...), nil
 }
 
-// fetchLoose fetches each of the work's objects into a new ref, and returns the names of these refs.
+// fetchLoose fetches each of the work's objects into a new ref, and returns the names of these
+// refs.
 func (c *Copy) fetchLoose(ctx context.Context, g Guest, w Work) (refs []string, err error) {
 	// The commit of a work tree's drafts is on top of the one with the guest's own changes.
 	drafts, above := make(map[string][]string), make(map[[2]string]string)

@@ -143,8 +143,8 @@ func (m *Manager) Fetch(ctx context.Context, name string) (refs []string, err er
 	return refs, nil
 }
 
-// Collect puts the work in an instance's copy on a branch of the host. It starts a stopped instance.
-// After an error, the result may still name a branch with a part of the work.
+// Collect puts the work in an instance's copy on a branch of the host. It starts a stopped
+// instance. After an error, the result may still name a branch with a part of the work.
 func (m *Manager) Collect(ctx context.Context, name, branch string) (result gitcopy.Result, err error) {
 	err = m.changeCopy(ctx, name, "collect the work in", func(ctx context.Context, c *gitcopy.Copy, g *guestos.Guest) (err error) {
 		result, err = c.Collect(ctx, g, branch)
@@ -153,8 +153,8 @@ func (m *Manager) Collect(ctx context.Context, name, branch string) (result gitc
 	return result, err
 }
 
-// RefreshCopy makes an instance's copy equal to the checkout again, as gitcopy.Copy.Refresh does. It
-// starts a stopped instance.
+// RefreshCopy makes an instance's copy equal to the checkout again, as gitcopy.Copy.Refresh does.
+// It starts a stopped instance.
 func (m *Manager) RefreshCopy(ctx context.Context, name string) (refreshed, behind bool, err error) {
 	err = m.changeCopy(ctx, name, "refresh the copy in", func(ctx context.Context, c *gitcopy.Copy, g *guestos.Guest) (err error) {
 		refreshed, behind, err = c.Refresh(ctx, g)
@@ -163,7 +163,8 @@ func (m *Manager) RefreshCopy(ctx context.Context, name string) (refreshed, behi
 	return refreshed, behind, err
 }
 
-// changeCopy calls work with the instance running and locked, and saves the record even if work fails.
+// changeCopy calls work with the instance running and locked, and saves the record even if work
+// fails.
 func (m *Manager) changeCopy(ctx context.Context, name, what string, work func(context.Context, *gitcopy.Copy, *guestos.Guest) error) error {
 	r, err := m.Layout.Load(name)
 	if err != nil {

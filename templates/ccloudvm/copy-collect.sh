@@ -1,4 +1,5 @@
-# Continues copy-common.sh: separates the guest's commits from the host's uncommitted changes, and sends them.
+# Continues copy-common.sh: separates the guest's commits from the host's uncommitted changes, and
+# sends them.
 # shellcheck disable=SC2154 # copy-common.sh sets the variables
 
 # Prints the number of commits that HEAD has gained.
@@ -32,9 +33,9 @@ without() {
 # Sets the variable new to the commit that replaces $1.
 replacement() { eval "new=\${new_$1:-$1}"; }
 
-# Prints the changes in the file touched without the host's part. Each line there has the mode and id
-# of a file in the commit, in the host's HEAD and on the host's disk, and whether the host has sent the
-# first of these. $@ are the commit's other parents.
+# Prints the changes in the file touched without the host's part. Each line there has the mode and
+# id of a file in the commit, in the host's HEAD and on the host's disk, and whether the host has
+# sent the first of these. $@ are the commit's other parents.
 separate() {
   while read -r mode id old_mode old_id host_mode host_id same path; do
     for other; do
@@ -79,7 +80,8 @@ subtract() {
   [ -n "$moved" ] || [ -s "$tmp/touched" ] || return 0
   separate "$@" > "$tmp/separated"
   replacement "$first"
-  # The guest's files come last, in case one is in the place of a directory that the host has removed.
+  # The guest's files come last, in case one is in the place of a directory that the host has
+  # removed.
   content=$(cat "$tmp/separated" "$tmp/own" | apply "$new")
   if [ "$original" = "$edits" ] && [ "$content" = "$(resolve "$new^{tree}")" ]; then
     [ "$new" != "$empty" ] || new=none
@@ -95,8 +97,9 @@ subtract() {
   printf 'new\t%s\t%s\n' "$original" "$new"
 }
 
-# Rewrites the history of the commit $1 without the host's uncommitted changes. $1 is HEAD ($2), or has
-# the edits on top of that. The input has the commits to leave as they are, each after a ^. It prints:
+# Rewrites the history of the commit $1 without the host's uncommitted changes. $1 is HEAD ($2), or
+# has the edits on top of that. The input has the commits to leave as they are, each after a ^. It
+# prints:
 #   new OLD NEW         a commit and its replacement, which is "none" if nothing remains
 #   mixed ENTRY PATH    the host's version of a file in which the two sides' changes are inseparable
 #   apart               if the commit $3 is not part of HEAD, but still on a branch, or of an aborted rebase

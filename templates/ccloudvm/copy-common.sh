@@ -1,5 +1,5 @@
-# Works on the guest's copy of a checkout, as the user. The host appends another of the files copy-*.sh,
-# and a call of the function $1. $2 is the copy's top.
+# Works on the guest's copy of a checkout, as the user. The host appends another of the files
+# copy-*.sh, and a call of the function $1. $2 is the copy's top.
 # shellcheck disable=SC2034 # the appended file uses the variables
 set -e
 action=$1 top=$2
@@ -12,9 +12,10 @@ export LC_ALL=C GIT_NO_LAZY_FETCH=1 GIT_CONFIG_COUNT=4 GIT_CONFIG_KEY_0=core.quo
 tmp=$(mktemp -dp /dev/shm 2> /dev/null || mktemp -d) # the disk may be full
 trap 'rm -rf "$tmp"' EXIT
 
-# In each repository that the host has sent, this commit has the files that the guest began with. Its
-# parent is the host's HEAD. Beside it, refs/ccloudvm/index has the host's staged changes, if any. That
-# ref is refs/ccloudvm/operation if they belong to an unfinished merge, rebase or the like.
+# In each repository that the host has sent, this commit has the files that the guest began with.
+# Its parent is the host's HEAD. Beside it, refs/ccloudvm/index has the host's staged changes, if
+# any. That ref is refs/ccloudvm/operation if they belong to an unfinished merge, rebase or the
+# like.
 sent=refs/ccloudvm/sent
 
 fail() {
@@ -25,7 +26,8 @@ fail() {
 # Prints the id that a name stands for, and fails silently if there is none.
 resolve() { git rev-parse --quiet --verify "$1"; }
 
-# Prints the id of a new commit with the message $1, the tree $2 and the parent $3, if that is not empty.
+# Prints the id of a new commit with the message $1, the tree $2 and the parent $3, if that is not
+# empty.
 commit() {
   git -c user.name=ccloudvm -c user.email=ccloudvm@localhost commit-tree --no-gpg-sign -m "$1" ${3:+-p "$3"} "$2"
 }

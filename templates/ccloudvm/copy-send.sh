@@ -33,7 +33,8 @@ clear_copy() {
 }
 
 # The input is a tar archive with files for .git, and any others that are in no tree. $1 is the hash
-# function. If $2 is "again", an earlier copy is reused, and the commit that it began with is printed.
+# function. If $2 is "again", an earlier copy is reused, and the commit that it began with is
+# printed.
 files() {
   make_top
   cd "$top"

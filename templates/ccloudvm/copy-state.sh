@@ -33,7 +33,8 @@ upstream() {
     git rev-parse --remotes="$remote"
   done
   [ -n "$cloned" ] || return 0
-  # A clone of one tag or commit has no remote branch. The reflog tells those from the guest's commits.
+  # A clone of one tag or commit has no remote branch. The reflog tells those from the guest's
+  # commits.
   git log --walk-reflogs --all --format='%H %gs' | grep -Ev '^[0-9a-f]+ (clone|checkout|reset|branch|fetch)' | cut -d' ' -f1 > "$tmp/made"
   {
     git rev-list --no-walk --tags
@@ -48,9 +49,9 @@ refs() {
   ! resolve refs/stash > /dev/null || git log --walk-reflogs --format='stash%x09%H%x09%x09' refs/stash --
 }
 
-# Lists as the kind $1 the changes from HEAD to the tree $3, at the paths where $3 is unlike the tree $4.
-# The guest's own changes are one item, whose commit has the message $2 and is left in the variable
-# id. Each file that is as the host has sent it is a draft, in a commit on top of that one.
+# Lists as the kind $1 the changes from HEAD to the tree $3, at the paths where $3 is unlike the
+# tree $4. The guest's own changes are one item, whose commit has the message $2 and is left in the
+# variable id. Each file that is as the host has sent it is a draft, in a commit on top of that one.
 changes() {
   git diff-tree -r "$committed" "$3" > "$tmp/changes"
   git diff-tree -r --name-only "$began" "$3" > "$tmp/new"
@@ -70,8 +71,9 @@ changes() {
   ' "$tmp/unlike" "$tmp/new" "$tmp/own" "$tmp/changes"
 }
 
-# Lists the host's uncommitted files in the commit $1, which collect leaves out of the guest's commits.
-# A file that the guest has changed is followed by its present content, which serves the host as well.
+# Lists the host's uncommitted files in the commit $1, which collect leaves out of the guest's
+# commits. A file that the guest has changed is followed by its present content, which serves the
+# host as well.
 subtracted() {
   git diff-tree -r "$1" "$present" > "$tmp/since"
   git diff-tree -r --root --no-commit-id --diff-filter=d "$1" > "$tmp/drafts"
@@ -247,7 +249,8 @@ as_commit() {
   stable_commit "$message" "$content" "$(resolve "$1^{commit}" 2> /dev/null)"
 }
 
-# Prints the id of a commit like $1 that changes only the files whose content is among the ids in $2.
+# Prints the id of a commit like $1 that changes only the files whose content is among the ids in
+# $2.
 only_drafts() {
   parent=$(resolve "$1^") || :
   git diff-tree -r --root --no-commit-id "$1" > "$tmp/drafts"
@@ -258,7 +261,8 @@ only_drafts() {
 }
 
 # Gives objects refs in the copy's own repository, from which the host can fetch them. Each line of
-# the input has a ref, an id, a directory and any drafts to take. It prints the id that each ref has got.
+# the input has a ref, an id, a directory and any drafts to take. It prints the id that each ref has
+# got.
 keep() {
   main=$(common_dir) format=$(git rev-parse --show-object-format)
   [ "$(stat -fc %a "$main")" -gt 0 ] || fail "the guest's disk is full: remove some ignored files there"
