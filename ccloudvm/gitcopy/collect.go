@@ -34,6 +34,7 @@ type Collected struct {
 	Commit  string `json:"commit"`            // Work, joined with earlier results that Work does not descend from
 	Work    string `json:"work"`              // the guest's commits and edits, without the host's changes
 	Head    string `json:"head,omitempty"`    // the guest's HEAD
+	On      string `json:"on,omitempty"`      // the branch of Head in the guest, if any
 	Base    string `json:"base,omitempty"`    // as in harvest; a restored snapshot may have another
 	Earlier string `json:"earlier,omitempty"` // the previous result, if Commit continues it
 	// Rewritten is set if the host's changes were removed from Work, so that it lacks their
@@ -132,7 +133,7 @@ func (c *Copy) harvest(ctx context.Context, g Guest) (h harvest, err error) {
 	return h, err
 }
 
-var rewriteLine = lazyregexp.New(`^(?:apart|new\t([0-9a-f]{40,64})\t([0-9a-f]{40,64}|none)|mixed\t([0-7]{6} [0-9a-f]{40,64})\t(.+))$`)
+var rewriteLine = lazyregexp.New(`^(?:apart|new\t([0-9a-f]{40,64})\t([0-9a-f]{40,64}|none)|mixed\t([0-7]{6} [0-9a-f]{40,64})\t(.+)|(on)\t(refs/[^\x00-\x20]{1,1000})?)$`)
 
 // fetchHead has the guest remove the host's changes from its commits, and fetches the outcome.
 func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
@@ -145,7 +146,7 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	if h.base = h.all[n].content; head != "" && !objectID.MatchString(head) {
 		return errUnexpected
 	}
-	last := Collected{Commit: h.base, Head: h.base}
+	last := Collected{Commit: h.base, Head: h.base, On: c.Branch}
 	if earlier := c.Collected; earlier != nil && earlier.Remote == c.Remote {
 		if last.Branch, last.Tip = earlier.Branch, earlier.Tip; earlier.Commit != "" && earlier.Base == h.base && resolve(ctx, dir, earlier.Commit+"^{commit}") != "" {
 			last = *earlier
@@ -158,11 +159,11 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	if err != nil {
 		return err
 	}
-	answer, err := c.inGuest(ctx, g, strings.NewReader(lines(known)), "collect.rewrite", tip, head, last.Head)
+	answer, err := c.inGuest(ctx, g, strings.NewReader(lines(known)), "collect.rewrite", tip, head, last.Head, last.On)
 	if err != nil {
 		return err
 	}
-	replaced := make(map[string]string)
+	replaced, on := make(map[string]string), ""
 	h.mixed = make(map[string]string)
 	for line := range strings.Lines(answer) {
 		switch found := rewriteLine.FindStringSubmatch(strings.TrimSuffix(line, "\n")); {
@@ -172,6 +173,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 			replaced[found[1]] = found[2]
 		case found[3] != "":
 			h.mixed[unquote(found[4])] = found[3]
+		case found[5] != "":
+			on = found[6]
 		default: // the guest has turned to another branch, which does not undo the earlier one
 			last = Collected{}
 		}
@@ -200,7 +203,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		return err
 	}
 	h.work, h.earlier = true, next.Earlier
-	next.Remote, next.Work, next.Head, next.Base, next.Rewritten = c.Remote, work, head, h.base, len(replaced) > 0
+	next.Remote, next.Work, next.Rewritten = c.Remote, work, len(replaced) > 0
+	next.Head, next.On, next.Base = head, on, h.base
 	c.Collected = &next
 	fetched := make(map[string]string)
 	for _, i := range h.all {

@@ -43,6 +43,7 @@ func typeLine(t *testing.T, c *Copy, r Result) {
 }
 
 func TestCollect(t *testing.T) {
+	require.Push(t)
 	const (
 		all      = "git add -A; git commit -qm all; "
 		plain    = "git merge --no-edit agent"
@@ -75,7 +76,7 @@ func TestCollect(t *testing.T) {
 		{row{name: "another branch on the host", guest: commit, after: "git switch -qc other HEAD^; echo 2 >a; " + all}, plain, "work\n", "cat w", ""},
 		{row{name: "another branch in the guest", before: diverged + "echo draft >d", guest: "git switch -q side; echo work >w; " + all}, plain, "?? d\nside\n20\n", "cat a; tail -1 n", ""},
 		{row{name: "merge", before: diverged + "echo draft >d", guest: "git switch -q side; echo work >w; " + all + "git switch -q main; git commit -qm x --allow-empty; git merge -q --no-edit side"}, plain, "?? d\nside\n", "cat a", ""},
-		{row{name: "amended", before: "echo draft >d", guest: "echo work >n; git add -A; git commit -q --amend -m n"}, plain, "?? d\nwork\n", "cat n", ""},
+		{row{name: "amended", before: "git branch other; echo draft >d", guest: "echo work >n; git add -A; git commit -q --amend -m n"}, plain, "?? d\nwork\n", "cat n", ""},
 		{row{name: "stuck in a rebase", before: diverged, guest: "echo work >a; " + all + commit + "! git rebase side"}, plain, "work\nwork\n", "cat a w", "vm/ccloudvm-edits"},
 		{row{name: "other work", guest: "echo x >a; git stash -q; git tag -am v1 v1; git init -q new; echo x >new/x; " + commit}, plain, "", "", "vm/ccloudvm-tags-v1 vm/ccloudvm-stash vm/ccloudvm-new-edits"},
 		{row{name: "removed draft", before: "echo draft >d; echo other >e", guest: "echo work >w; " + all, after: "rm d"}, plain, "?? e\nd\n", "git show --format= --name-only vm/ccloudvm-sent", "vm/ccloudvm-sent"},
@@ -193,6 +194,7 @@ func TestFinish(t *testing.T) {
 }
 
 func TestRefresh(t *testing.T) {
+	require.Push(t)
 	const state = "git status --porcelain -b; git rev-parse HEAD; git diff; git diff --cached; cat d* 2>/dev/null || :"
 	for name, s := range map[string]struct {
 		guest, host       string

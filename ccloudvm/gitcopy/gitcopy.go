@@ -27,6 +27,8 @@ type Copy struct {
 	Remote   string `json:"remote,omitempty"`
 	// Sent is the id of a tree with the files that the guest began with; empty until it has them.
 	Sent string `json:"sent,omitempty"`
+	// Branch is the full name of the branch that the guest began on, if that is known.
+	Branch string `json:"branch,omitempty"`
 	// Repository is the main checkout or the bare repository, if Dir is a linked worktree.
 	Repository string `json:"repository,omitempty"`
 	// Fetched maps ids in the guest to the commits that brought their work to the host, if these

@@ -91,7 +91,9 @@ func (c *Copy) send(ctx context.Context, g Guest, s *source, top bool, attempt s
 	}
 	sent, err := c.feed(ctx, g, func(w io.Writer) error { return s.pack(ctx, w, lines(objects), len(partial) > 0) }, "send.history", args...)
 	if err == nil {
-		c.Sent = sent
+		if c.Sent, c.Branch = sent, head; head == s.head {
+			c.Branch = ""
+		}
 	}
 	return err
 }

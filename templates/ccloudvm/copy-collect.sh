@@ -102,14 +102,18 @@ subtract() {
 # prints:
 #   new OLD NEW         a commit and its replacement, which is "none" if nothing remains
 #   mixed ENTRY PATH    the host's version of a file in which the two sides' changes are inseparable
-#   apart               if the commit $3 is not part of HEAD, but still on a branch, or of an aborted rebase
+#   on BRANCH           the branch of HEAD, if any
+#   apart               if HEAD lacks the commit $3, which is still on its branch $4 or was aborted
 rewrite() {
   spare_disk
   read_sent
   empty=$(git hash-object -t tree /dev/null) edits=
   [ "$1" = "$2" ] || edits=$1
+  printf 'on\t%s\n' "$(git symbolic-ref --quiet HEAD)"
   if [ -n "$3" ] && ! git merge-base --is-ancestor "$3" "$1" 2> /dev/null; then
-    [ -z "$operation_tree$(git for-each-ref --contains "$3" refs/heads 2> /dev/null)" ] || echo apart
+    branches=$4
+    resolve "$4" > /dev/null || branches=refs/heads
+    [ -z "$operation_tree$(git for-each-ref --contains "$3" "$branches" 2> /dev/null)" ] || echo apart
   fi
   git rev-list --reverse --topo-order --parents --stdin "$1" ${base:+"^$base"} -- > "$tmp/commits"
   # What an unfinished operation has staged belongs in the commit that concludes it.
