@@ -34,14 +34,17 @@ type Collected struct {
 	Commit  string `json:"commit"`            // Work, joined with earlier results that Work does not descend from
 	Work    string `json:"work"`              // the guest's commits and edits, without the host's changes
 	Head    string `json:"head,omitempty"`    // the guest's HEAD
+	On      string `json:"on,omitempty"`      // the branch of Head in the guest, if any
 	Base    string `json:"base,omitempty"`    // as in harvest; a restored snapshot may have another
 	Earlier string `json:"earlier,omitempty"` // the previous result, if Commit continues it
-	// Rewritten is set if the host's changes were removed from Work, so that it lacks their content.
+	// Rewritten is set if the host's changes were removed from Work, so that it lacks their
+	// content.
 	Rewritten bool `json:"rewritten,omitempty"`
 }
 
 const (
-	// resultRef is the remote's ref that keeps the latest result, even if the user deletes its branch.
+	// resultRef is the remote's ref that keeps the latest result, even if the user deletes its
+	// branch.
 	resultRef   = "ccloudvm-result"
 	mostCommits = 100
 )
@@ -130,7 +133,7 @@ func (c *Copy) harvest(ctx context.Context, g Guest) (h harvest, err error) {
 	return h, err
 }
 
-var rewriteLine = lazyregexp.New(`^(?:apart|new\t([0-9a-f]{40,64})\t([0-9a-f]{40,64}|none)|mixed\t([0-7]{6} [0-9a-f]{40,64})\t(.+))$`)
+var rewriteLine = lazyregexp.New(`^(?:apart|new\t([0-9a-f]{40,64})\t([0-9a-f]{40,64}|none)|mixed\t([0-7]{6} [0-9a-f]{40,64})\t(.+)|(on)\t(refs/[^\x00-\x20]{1,1000})?)$`)
 
 // fetchHead has the guest remove the host's changes from its commits, and fetches the outcome.
 func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
@@ -143,7 +146,7 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	if h.base = h.all[n].content; head != "" && !objectID.MatchString(head) {
 		return errUnexpected
 	}
-	last := Collected{Commit: h.base, Head: h.base}
+	last := Collected{Commit: h.base, Head: h.base, On: c.Branch}
 	if earlier := c.Collected; earlier != nil && earlier.Remote == c.Remote {
 		if last.Branch, last.Tip = earlier.Branch, earlier.Tip; earlier.Commit != "" && earlier.Base == h.base && resolve(ctx, dir, earlier.Commit+"^{commit}") != "" {
 			last = *earlier
@@ -156,11 +159,11 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 	if err != nil {
 		return err
 	}
-	answer, err := c.inGuest(ctx, g, strings.NewReader(lines(known)), "collect.rewrite", tip, head, last.Head)
+	answer, err := c.inGuest(ctx, g, strings.NewReader(lines(known)), "collect.rewrite", tip, head, last.Head, last.On)
 	if err != nil {
 		return err
 	}
-	replaced := make(map[string]string)
+	replaced, on := make(map[string]string), ""
 	h.mixed = make(map[string]string)
 	for line := range strings.Lines(answer) {
 		switch found := rewriteLine.FindStringSubmatch(strings.TrimSuffix(line, "\n")); {
@@ -170,6 +173,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 			replaced[found[1]] = found[2]
 		case found[3] != "":
 			h.mixed[unquote(found[4])] = found[3]
+		case found[5] != "":
+			on = found[6]
 		default: // the guest has turned to another branch, which does not undo the earlier one
 			last = Collected{}
 		}
@@ -186,7 +191,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		if next.Commit = work; last.Work != "" {
 			next.Earlier = last.Commit
 		}
-		// The guest has amended a commit, or has committed its edits. A merge must not apply both versions.
+		// The guest has amended a commit, or has committed its edits. A merge must not apply both
+		// versions.
 		if last.Commit != "" && resolve(ctx, dir, last.Commit+"^{commit}") != "" && !isAncestor(ctx, dir, last.Commit, work) {
 			if next.Commit, err = commitTree(ctx, dir, "Replace the earlier version of the guest's work", work+"^{tree}", last.Commit, work); err != nil {
 				return err
@@ -197,7 +203,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		return err
 	}
 	h.work, h.earlier = true, next.Earlier
-	next.Remote, next.Work, next.Head, next.Base, next.Rewritten = c.Remote, work, head, h.base, len(replaced) > 0
+	next.Remote, next.Work, next.Rewritten = c.Remote, work, len(replaced) > 0
+	next.Head, next.On, next.Base = head, on, h.base
 	c.Collected = &next
 	fetched := make(map[string]string)
 	for _, i := range h.all {
@@ -210,8 +217,8 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 }
 
 // knownCommits returns the commits from base to tip that are part of the host's own history, each
-// after a ^. The guest has them from a push, or from another branch. The branch of an earlier result
-// does not count.
+// after a ^. The guest has them from a push, or from another branch. The branch of an earlier
+// result does not count.
 func (c *Copy) knownCommits(ctx context.Context, g Guest, tip, base, branch string) (known []string, err error) {
 	list, err := c.inGuest(ctx, g, nil, "collect.commits", tip, base)
 	if err != nil {
@@ -287,7 +294,8 @@ func (c *Copy) describe(ctx context.Context, h harvest, m merge, branch string) 
 	return r
 }
 
-// setBranch moves the branch of the earlier result if the user has left it alone, or makes a new one.
+// setBranch moves the branch of the earlier result if the user has left it alone, or makes a new
+// one.
 func (c *Copy) setBranch(ctx context.Context, wanted string, m merge) error {
 	dir, next := c.Checkout(), *c.Collected
 	list, err := git(ctx, dir, "for-each-ref", "--format=%(refname:lstrip=2) %(objectname) %(if)%(worktreepath)%(then)used%(else)free%(end)", "refs/heads")
@@ -325,8 +333,8 @@ func (c *Copy) setBranch(ctx context.Context, wanted string, m merge) error {
 
 var numbered = lazyregexp.New(`^(-[0-9]+)?$`)
 
-// storeLargeFiles moves fetched LFS objects into the host's store, where a merge needs them. Git LFS
-// names each by its own hash.
+// storeLargeFiles moves fetched LFS objects into the host's store, where a merge needs them. Git
+// LFS names each by its own hash.
 func (c *Copy) storeLargeFiles(ctx context.Context, all Work) error {
 	dir := c.Checkout()
 	if _, err := git(ctx, dir, "config", "filter.lfs.clean"); err != nil {
