@@ -143,6 +143,9 @@ func (j *agentJob) choose(ctx context.Context, word string) (r *state.Record, er
 		}
 		word, *name = vm.Agent().Name, word
 	}
+	if strings.ContainsAny(word, " \t\n") {
+		return nil, terminal.Usage("name the agent before the prompt: %s", strings.Join(agent.Names(agentsDir(j.m)), ", "))
+	}
 	if j.kind, err = agent.Load(agentsDir(j.m), word); err != nil {
 		return nil, err
 	}
@@ -207,10 +210,14 @@ func (j *agentJob) rejoin(ctx context.Context, r *state.Record, hasWords bool) (
 
 // startVM makes a VM run, with its supervisor.
 func (j *agentJob) startVM(ctx context.Context, name string) error {
-	if i, err := j.m.Get(ctx, name); err != nil || i.State == ccloudvm.StateRunning {
+	i, err := j.m.Get(ctx, name)
+	if err != nil || i.State == ccloudvm.StateRunning {
 		return err
 	}
 	return j.showIfSlow(func(report instance.Report) (ccloudvm.Instance, error) {
+		if i.State == ccloudvm.StateStopped { // no agent runs in it, and the next one brings its key
+			return j.m.StartToFetch(ctx, name, report)
+		}
 		return j.m.Start(ctx, name, state.Overrides{}, report)
 	})
 }

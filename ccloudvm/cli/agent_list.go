@@ -23,12 +23,14 @@ type agentStatus struct {
 	Agent  string `json:"agent"`
 	Dir    string `json:"dir"`
 	Branch string `json:"branch"`
-	// State is running, ended, interrupted or "not started" in a running VM, and else the VM's
+	// State is starting, running, ended, interrupted or "not started" in a running VM, and else the VM's
 	// state.
-	State    string   `json:"state"`
-	ExitCode *int     `json:"exit_code"`
-	Commits  *int     `json:"commits"` // unknown unless the VM runs
-	Refused  []string `json:"refused"`
+	State    string `json:"state"`
+	ExitCode *int   `json:"exit_code"`
+	// Commits are those of the result that Branch lacks. Until the work is fetched, they are those
+	// of the guest, which are unknown unless its VM runs.
+	Commits *int     `json:"commits"`
+	Refused []string `json:"refused"`
 }
 
 var agentColumns = []terminal.Column[agentStatus]{
@@ -88,6 +90,10 @@ func statusOfAgent(ctx context.Context, m *instance.Manager, r *state.Record) ag
 	s.Refused = m.Layout.EgressLog(r.Name).Refused(a.Started)
 	ctx, cancel := context.WithTimeout(ctx, 3*probeLimit)
 	defer cancel()
+	unmerged := r.Copy.Unmerged(ctx, cmp.Or(a.Branch, "HEAD"))
+	if !a.Unreported {
+		s.Commits = &unmerged
+	}
 	i, err := m.Get(ctx, r.Name)
 	if err != nil {
 		return s
@@ -96,6 +102,10 @@ func statusOfAgent(ctx context.Context, m *instance.Manager, r *state.Record) ag
 		if s.State = string(i.State); i.State == ccloudvm.StateRunning {
 			s.State = "not started"
 		}
+		return s
+	}
+	if run, _ := m.Layout.Run(r.Name); !run.Woken && run.Accepted.IsZero() {
+		s.State = "starting"
 		return s
 	}
 	g, err := m.Enter(ctx, r.Name)
@@ -115,8 +125,11 @@ func statusOfAgent(ctx context.Context, m *instance.Manager, r *state.Record) ag
 	default:
 		s.State = "interrupted"
 	}
+	if !a.Unreported {
+		return s
+	}
 	if commits, err := r.Copy.Commits(ctx, g); err == nil {
-		s.Commits = &commits
+		s.Commits = new(max(commits, unmerged))
 	}
 	return s
 }

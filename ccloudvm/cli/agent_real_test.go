@@ -63,7 +63,6 @@ func newVendorsUser(t testing.TB) *vendorsUser {
 		u.env = append(u.env, name+"=")
 	}
 	u.isolate(u.mock.ProxyURL, u.mirrorURL)
-	t.Cleanup(func() { u.call("", "delete", "--all", "--force") })
 	return u
 }
 
@@ -87,6 +86,8 @@ func (p *binary) isolate(urls ...string) {
 	holder := background("unshare", "--net", "--map-current-user", "--keep-caps", "sh", "-ec", inside+"touch ready; wait")
 	require.Eventually(p.t, "the namespace is ready", func() bool { _, err := os.Stat(dir + "/ready"); return err == nil })
 	script := fmt.Sprintf("#!/bin/sh\nexec nsenter --target %d --user --net --preserve-credentials %s \"$@\"\n", holder, guest.Quote(p.path))
+	outside := p.path
+	p.t.Cleanup(func() { p.path = outside })
 	p.path = filepath.Join(dir, "ccloudvm")
 	require.NoError(p.t, os.WriteFile(p.path, []byte(script), 0o755))
 }
@@ -105,7 +106,7 @@ func TestDevelopmentVMRealAgents(t *testing.T) {
 		t.Log(u.must("agent", a.name, "--", "--version")) // the set-up installs the first, and the VM's next start each other
 		u.offline.Store(true)
 
-		if out := u.must("agent", a.name, "--", "run: echo prompt >"+a.name); !strings.Contains(out, "mock-done") || strings.Contains(u.said, "warning") {
+		if out := u.must("agent", a.name, "--", "run: echo prompt >"+a.name); !strings.Contains(out, "mock-done") || strings.Contains(u.said, "--allow") {
 			t.Errorf("%s has answered %q, or was refused a host", a.name, out)
 		}
 		u.merge(u.said)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -170,7 +171,8 @@ func (j *agentJob) report(ctx context.Context, r *state.Record, now guestos.Agen
 // describeResult returns the lines that summarize a guest's work. The last is the merge.
 func describeResult(result gitcopy.Result) (lines []string) {
 	if len(result.Others) > 0 {
-		lines = append(lines, "Work outside its branch was fetched as "+strings.Join(result.Others, ", ")+".")
+		review := guest.Quote(slices.Concat([]string{"git", "log", "-p"}, result.Others, []string{"--not", "HEAD"})...)
+		lines = append(lines, "Work outside its branch was fetched as "+strings.Join(result.Others, ", ")+". Review it with `"+review+"`, and pass such a name to `git merge`.")
 	}
 	switch {
 	case result.Branch == "" && len(result.Others) == 0:

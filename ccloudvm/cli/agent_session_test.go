@@ -112,8 +112,9 @@ sed -i 20s/$/-its/ notes; git add -A; git commit -qm one; echo two >two; curl -s
 	if !strings.Contains(d.said, "--allow unlisted.test") || !strings.Contains(d.said, "The application in app-main: http://") {
 		t.Error("the output lacks the refused host or the URL")
 	}
-	d.merge(d.said)
-	lists("app-main main ended 1 [unlisted.test:80]\n")
+	summary := d.said
+	lists("app-main main ended 2 [unlisted.test:80]\n")
+	d.merge(summary)
 	d.onHost(`grep page fetched; grep two two; grep -x 1-mine notes; grep -x 20-its notes
 [ "$(git status --porcelain)" = " M notes
 ?? draft" ]; git add -A; git commit -qm mine`)

@@ -66,6 +66,8 @@ func TestRefusals(t *testing.T) {
 		{[]string{"ssh", "x", "ls", "-l", "a b"}, exitInvalid, "to run a single command, use `ccloudvm run x -- ls -l 'a b'`"},
 		{[]string{"agent", "cluade"}, exitNotFound, "choose one of claude, codex"},
 		{[]string{"agent", "--count", "3"}, exitInvalid, "name the agent to start"},
+		{[]string{"agent", "codex", "--model", "o3"}, exitInvalid, "use `--` before the agent's own flags"},
+		{[]string{"agent", "--", "fix it"}, exitInvalid, "name the agent before the prompt"},
 		{[]string{"agent", "codex"}, exitInvalid, "needs a git checkout"},
 		{[]string{"create"}, exitInvalid, "WORKLOAD|FILE is missing; use: ccloudvm create WORKLOAD|FILE"},
 		{[]string{"create", "a", "b"}, exitInvalid, `"b" is one argument too many`},

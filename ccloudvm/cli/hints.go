@@ -11,6 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
+const agentsOwnFlags = "`--` before the agent's own flags"
+
 // hints complete the values of flags, and help people who know Lima, Multipass, Vagrant or Docker.
 var hints = terminal.Hints{
 	Selectors: []string{"resume"},
@@ -27,6 +29,7 @@ var hints = terminal.Hints{
 		"validate": "workloads check", "lint": "workloads check", "explain": "workloads explain",
 	}),
 	Flags: map[string]string{
+		"agent *": agentsOwnFlags, "agent -c": agentsOwnFlags, "agent -m": agentsOwnFlags, "agent -p": "`-- PROMPT`",
 		"--memory": "--mem", "-m": "--mem", "--cpu": "--cpus", "-c": "--cpus", "-d": "--disk", "-n": "--name", "--publish": "--port", "-p": "--port",
 		"--volume": "--mount", "-v": "--mount", "--format": "-f TEMPLATE or -o json", "--json": "-o json", "-q": "-f '{{.name}}'", "-u": "`sudo -u` before the command", "--user": "`sudo -u` before the command",
 	},

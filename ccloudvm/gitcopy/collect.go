@@ -194,7 +194,11 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		// The guest has amended a commit, or has committed its edits. A merge must not apply both
 		// versions.
 		if last.Commit != "" && resolve(ctx, dir, last.Commit+"^{commit}") != "" && !isAncestor(ctx, dir, last.Commit, work) {
-			if next.Commit, err = commitTree(ctx, dir, "Replace the earlier version of the guest's work", work+"^{tree}", last.Commit, work); err != nil {
+			message, parents := "Replace the earlier version of the guest's work", []string{last.Commit, work}
+			if last.Work != "" && head == last.Head { // only its edits differ
+				message, parents = "More uncommitted changes", parents[:1]
+			}
+			if next.Commit, err = commitTree(ctx, dir, message, work+"^{tree}", parents...); err != nil {
 				return err
 			}
 		}
@@ -211,6 +215,9 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		if commit := cmp.Or(replaced[i.id], c.Fetched[i.id]); objectID.MatchString(commit) {
 			fetched[i.id] = commit
 		}
+	}
+	if !isAncestor(ctx, dir, work, next.Commit) {
+		fetched[tip] = next.Commit
 	}
 	c.Fetched = fetched
 	return nil

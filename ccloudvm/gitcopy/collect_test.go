@@ -157,6 +157,22 @@ func TestCollectAgain(t *testing.T) {
 }
 
 // The guest's repository is read-only, which to git is like a full disk.
+func TestMoreEditsAddOneCommit(t *testing.T) {
+	t.Parallel()
+	for _, host := range []string{"", "echo draft >d"} {
+		c := send(t, committed+host)
+		shell(t, c.GuestDir, "echo 2 >a")
+		collect(t, c)
+		shell(t, c.GuestDir, "echo 3 >a")
+		collect(t, c)
+		r := collect(t, c)
+		typeLine(t, c, r)
+		if got := shell(t, c.Dir, "cat a"); len(r.Commits) != 2 || len(r.Others) > 0 || got != "3\n" {
+			t.Errorf("%+v, and the host has %q", r, got)
+		}
+	}
+}
+
 func TestCollectWithoutWriting(t *testing.T) {
 	t.Parallel()
 	require.Command(t, "setpriv")

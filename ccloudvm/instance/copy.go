@@ -174,7 +174,7 @@ func (m *Manager) changeCopy(ctx context.Context, name, what string, work func(c
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " has no copy of a checkout: create a VM with --copy"}
 	}
 	if _, running := m.Layout.Process(name); !running {
-		if _, err := m.Start(ctx, name, state.Overrides{}, nil); err != nil {
+		if _, err := m.StartToFetch(ctx, name, nil); err != nil {
 			return err
 		}
 	}
@@ -212,7 +212,7 @@ func copyRemedy(r *state.Record) string {
 func (m *Manager) startCopy(ctx context.Context, name string) (err error) {
 	if _, running := m.Layout.Process(name); !running {
 		m.Waiting.say(Message, "starting %s, to look for work that you have not fetched; if it is not deleted, it keeps running", name)
-		_, err = m.Start(ctx, name, state.Overrides{}, nil)
+		_, err = m.StartToFetch(ctx, name, nil)
 	}
 	return err
 }

@@ -17,6 +17,16 @@ import (
 // Start boots a stopped instance and returns when it accepts logins and its per_boot commands have
 // ended. Overrides are kept for later starts; the disk's size cannot change.
 func (m *Manager) Start(ctx context.Context, name string, o state.Overrides, report Report) (ccloudvm.Instance, error) {
+	return m.start(ctx, name, o, m.checkValues, report)
+}
+
+// StartToFetch is Start for a command that only reads the guest's work, and so needs none of its
+// keys. The next command that has them passes them on.
+func (m *Manager) StartToFetch(ctx context.Context, name string, report Report) (ccloudvm.Instance, error) {
+	return m.start(ctx, name, state.Overrides{}, func(*state.Record) error { return nil }, report)
+}
+
+func (m *Manager) start(ctx context.Context, name string, o state.Overrides, checkKeys func(*state.Record) error, report Report) (ccloudvm.Instance, error) {
 	held, err := m.Layout.Hold(ctx, name, "start")
 	if err != nil {
 		return ccloudvm.Instance{}, err
@@ -58,7 +68,7 @@ func (m *Manager) Start(ctx context.Context, name string, o state.Overrides, rep
 	if err := m.change(ctx, r, o); err != nil {
 		return ccloudvm.Instance{}, err
 	}
-	if err := m.checkValues(r); err != nil {
+	if err := checkKeys(r); err != nil {
 		return ccloudvm.Instance{}, err
 	}
 	report.say(PhaseBegins, "%s", phase)

@@ -195,12 +195,17 @@ func mirrorHosts(mirrors map[string]string) (hosts []string) {
 // refreshCopy gives an agent's next run the checkout as it is now, if that loses no work.
 func (p *Project) refreshCopy(ctx context.Context, name string, o Options) error {
 	refreshed, behind, err := p.m.RefreshCopy(ctx, name)
-	if refreshed {
+	r, unreadable := p.m.Record(name)
+	switch {
+	case err != nil || unreadable != nil:
+		return cmp.Or(err, unreadable)
+	case refreshed:
 		o.Say("%s has the checkout as it is now.", name)
-	} else if behind {
-		o.Say("warning: %s continues from its own work, without your later changes. To start from those, merge or delete the branch %s first.", name, AgentBranch(name))
+	case behind || r.Copy.ResultIsEdited(ctx):
+		branch := cmp.Or(cmp.Or(r.Copy.Collected, &gitcopy.Collected{}).Branch, AgentBranch(name))
+		o.Say("warning: %s continues from its own work, without your later changes. To start from those, merge or delete the branch %s first.", name, branch)
 	}
-	return err
+	return nil
 }
 
 // AgentBranch returns the name of the host's branch for the work in an agent's VM.

@@ -28,7 +28,7 @@ import (
 // added tools, localhost forwards and dev containers, which it would drop from the record.
 // Version 8 added secrets, copies and throw-away VMs, which it would drop as well.
 // Version 9 added the ports of services, which it would forward. Version 10 added coding agents,
-// which it would drop.
+// and the repository and the fetched work of a copy, which it would drop.
 const recordVersion = 10
 
 // Record is the stored configuration of an instance.
@@ -128,7 +128,7 @@ func (l Layout) Load(name string) (*Record, error) {
 // Save writes a record in the oldest version that can hold it.
 func (l Layout) Save(r *Record) error {
 	switch p := r.Project; {
-	case r.Agent() != nil:
+	case r.Agent() != nil || r.Copy != nil && (r.Copy.Collected != nil || len(r.Copy.Fetched) > 0 || r.Copy.Repository != ""):
 		r.Version = 10
 	case p != nil && len(p.ServicePorts) > 0:
 		r.Version = 9

@@ -18,7 +18,7 @@ type Hints struct {
 	Command func(words []string) string
 	// Flags are flags of other tools and what to use here, all with their hyphens. A key such as
 	// "compose run -v" is for that command alone, and goes first. A text that begins with a flag is
-	// shown only for commands that have this flag.
+	// shown only for commands that have this flag. "COMMAND *" is for all other unknown flags.
 	Flags map[string]string
 	// Sections list some of the program's commands under headings of their own in its help.
 	Sections []Section
@@ -58,6 +58,8 @@ func (l *line) unknownFlag(name string) error {
 		hint = "; use " + use
 	} else if near := l.nearFlags(name); len(near) > 0 {
 		hint = "; did you mean " + strings.Join(near, " or ") + "?"
+	} else if use := l.flagHint("*"); use != "" {
+		hint = "; use " + use
 	}
 	return Usage("unknown flag: %s%s; `%s --help` shows the flags", name, hint, l.name())
 }
