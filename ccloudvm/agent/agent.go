@@ -8,6 +8,8 @@ package agent
 import (
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // An Agent is a checked agent file.
@@ -36,14 +38,22 @@ type spec struct {
 // promptField stands for the prompt in the words of spec.Prompt.
 const promptField = "{prompt}"
 
+var flagWord = lazyregexp.New(`^--?[A-Za-z][\w-]*(=|$)`)
+
 // Command returns the command line for the words that the user wrote after "--". Without words,
-// the agent is interactive. If the first word begins with "-", the words are arguments for the
-// interactive command. Otherwise they are a prompt.
+// the agent is interactive. Words before a second "--" are flags for the prompt that follows it.
+// Otherwise the words are arguments for the interactive command if one is a flag, or else a prompt.
 func (a *Agent) Command(words []string) (argv []string, isPrompt bool) {
-	if len(words) == 0 || strings.HasPrefix(words[0], "-") {
+	var flags []string
+	if at := slices.Index(words, "--"); at >= 0 {
+		flags, words = words[:at], words[at+1:]
+	} else if len(words) == 0 || slices.ContainsFunc(words, flagWord.MatchString) {
 		return slices.Concat(a.spec.Command, words), false
 	}
 	for _, word := range a.spec.Prompt {
+		if word == "--" || strings.Contains(word, promptField) {
+			argv, flags = append(argv, flags...), nil
+		}
 		argv = append(argv, strings.ReplaceAll(word, promptField, strings.Join(words, " ")))
 	}
 	return argv, true

@@ -92,6 +92,9 @@ func TestCommand(t *testing.T) {
 	}{
 		{nil, []string{"a", "-y"}, false},
 		{[]string{"--model", "b"}, []string{"a", "-y", "--model", "b"}, false},
+		{[]string{"resume", "--last"}, []string{"a", "-y", "resume", "--last"}, false},
+		{[]string{"--model", "b", "--", "Fix"}, []string{"a", "--model", "b", "-p=Fix"}, true},
+		{[]string{"- one\n- two"}, []string{"a", "-p=- one\n- two"}, true},
 		{[]string{"Fix", "-x in {prompt}"}, []string{"a", "-p=Fix -x in {prompt}"}, true},
 	} {
 		if got, isPrompt := a.Command(test.words); !slices.Equal(got, test.want) || isPrompt != test.isPrompt {

@@ -42,6 +42,7 @@ type agentJob struct {
 	project *project.Project // nil if the VM is for another directory or branch
 	branch  string
 	start   guestos.AgentStart
+	unlock  func() // lets other commands start this agent; it can be called again
 }
 
 func (c *command) agent() *cli.Command {
@@ -49,7 +50,7 @@ func (c *command) agent() *cli.Command {
 	return c.output.For(&cli.Command{
 		Name: "agent", Aliases: []string{"agents"}, ArgsUsage: "[AGENT] [PROMPT…]", Usage: "Run a coding agent in a VM of this branch, or list the agents", Category: projects,
 		UsageText: `  ccloudvm agent claude                   # or codex, gemini, opencode; again to attach
-  ccloudvm agent codex -- 'Fix the test'  # words that begin with - are the agent's own arguments
+  ccloudvm agent codex -- 'Fix the test'  # or the agent's own flags: -- --model M [-- PROMPT]
   ccloudvm agent                          # lists them; AGENT can be the name of such a VM`,
 		Description: `The VM is a sandbox with the project's tools and a copy of the checkout. The agent uses the key in
 its usual variable without seeing it, and outlives the terminal. Its work returns as a branch.`,
@@ -99,6 +100,9 @@ func (c *command) completeAgent(run *cli.Context) {
 }
 
 func (j *agentJob) run(ctx context.Context, word string, words []string) error {
+	j.attend(ctx, j.m, &j.o, j.trust)
+	j.o.Show, j.unlock = j.showIfSlow, func() {}
+	defer func() { j.unlock() }()
 	r, err := j.choose(ctx, word)
 	if err != nil {
 		return err
@@ -118,14 +122,23 @@ func (j *agentJob) run(ctx context.Context, word string, words []string) error {
 	if err != nil {
 		return err
 	}
-	j.attend(ctx, j.m, &j.o, j.trust)
-	j.o.Show = j.showIfSlow
+	var names []string
+	if j.count > 1 {
+		if names, err = j.namesOfSeveral(); err != nil {
+			return err
+		}
+		j.o.Request.Name = names[0]
+	}
+	input := j.readPiped()
 	vm, err := j.bringUp(ctx, r, request)
+	if err == nil {
+		j.start.Input, err = input(ctx)
+	}
 	if err != nil {
 		return err
 	}
 	if j.count > 1 {
-		return j.startSeveral(ctx, vm)
+		return j.startSeveral(ctx, vm, names[1:])
 	}
 	if r, err = j.launch(ctx, vm.Name); err != nil {
 		return err
@@ -169,10 +182,32 @@ func (j *agentJob) choose(ctx context.Context, word string) (r *state.Record, er
 			return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is not set up yet: on the branch %q, continue with %s", r.Name, r.Agent().Branch, r.ResumeCommand())}
 		}
 		return r, nil
-	case err != nil || j.count > 1:
+	case err != nil:
 		return nil, err
 	}
+	lock, err := j.project.LockAgent(ctx, j.branch, j.o)
+	if err != nil {
+		return nil, err
+	}
+	if j.unlock = func() { lock.Close() }; j.count > 1 {
+		return nil, nil
+	}
 	return j.project.AgentVM(j.branch, *name), nil
+}
+
+// namesOfSeveral returns unused names for the VMs of --count, numbered from --name or the branch.
+func (j *agentJob) namesOfSeveral() (names []string, err error) {
+	taken, err := j.m.Layout.Names()
+	if err != nil {
+		return nil, err
+	}
+	base, err := state.ChooseName(j.o.Request.Name, state.Agent{Dir: j.project.Dir, Branch: j.branch}.Namesake()+"-try", nil)
+	for n := 1; len(names) < j.count; n++ {
+		if name := fmt.Sprint(base, "-", n); !slices.Contains(taken, name) {
+			names = append(names, name)
+		}
+	}
+	return names, err
 }
 
 // rejoin attaches to a running agent, or reports how the last one has ended. It returns false if
@@ -275,14 +310,7 @@ func (j *agentJob) bringUp(ctx context.Context, r *state.Record, req project.Age
 		return vm, terminal.Usage("%s already exists: change its size with `ccloudvm edit %[1]s`", r.Name)
 	}
 	if j.project != nil {
-		o := j.o
-		if o.Request.Name != "" && j.count > 1 {
-			o.Request.Name += "-1"
-			if _, err := j.m.Record(o.Request.Name); err == nil {
-				return vm, &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: o.Request.Name + " already exists: choose another --name"}
-			}
-		}
-		vm, err = j.project.UpAgent(ctx, req, o)
+		vm, err = j.project.UpAgent(ctx, req, j.o)
 		j.sayNotes(j.project.Notes())
 	} else {
 		vm, err = project.VM{Name: r.Name}, j.reequip(ctx, r, req)
@@ -356,7 +384,9 @@ func (j *agentJob) launch(ctx context.Context, name string) (r *state.Record, er
 		})
 	}
 	if err != nil && ctx.Err() == nil {
-		return nil, errors.Join(err, j.m.CheckSpace(ctx, name), markReported(ctx, j.m, name))
+		if now, _ := agentState(ctx, j.m, name); !now.Running { // else another command has started one
+			err = errors.Join(err, j.m.CheckSpace(ctx, name), markReported(ctx, j.m, name))
+		}
 	}
 	return r, err
 }

@@ -23,8 +23,8 @@ type agentStatus struct {
 	Agent  string `json:"agent"`
 	Dir    string `json:"dir"`
 	Branch string `json:"branch"`
-	// State is starting, running, ended, interrupted or "not started" in a running VM, and else the VM's
-	// state.
+	// State is starting, running, ended, interrupted or "not started" in a running VM, and else the
+	// VM's state.
 	State    string `json:"state"`
 	ExitCode *int   `json:"exit_code"`
 	// Commits are those of the result that Branch lacks. Until the work is fetched, they are those

@@ -58,6 +58,7 @@ func (j *agentJob) join(ctx context.Context, r *state.Record, urls []string) err
 // show shows an agent's terminal or output. The result is the agent's exit status.
 func (j *agentJob) show(ctx context.Context, r *state.Record, urls []string) error {
 	a := r.Agent()
+	j.unlock()
 	return j.await(ctx, r, func(ctx context.Context, g *guestos.Guest) error {
 		if a.Headless {
 			return g.FollowAgent(ctx, j.streams.Out, j.streams.Err)
@@ -186,29 +187,24 @@ func describeResult(result gitcopy.Result) (lines []string) {
 	for _, commit := range result.Commits {
 		lines = append(lines, "  "+commit)
 	}
-	if !strings.HasPrefix(result.Merge, "git merge") {
-		lines = append(lines, "It has changed files that you have not committed, so the merge sets your versions aside.")
+	if strings.Contains(result.Merge, "git stash push") {
+		lines = append(lines, "It has changed files that you have not committed, so the merge saves your versions in a stash.")
 	}
-	return append(lines, "Review it with `"+guest.Quote("git", "diff", "..."+result.Branch)+"`, and merge it with:", "  "+result.Merge)
+	return append(lines, "Review it with `"+result.Review+"`, and merge it with:", "  "+result.Merge)
 }
 
-// startSeveral forks a new VM, and starts an agent in each copy.
-func (j *agentJob) startSeveral(ctx context.Context, first project.VM) error {
+// startSeveral forks a new VM under more names, and starts an agent in each VM.
+func (j *agentJob) startSeveral(ctx context.Context, first project.VM, names []string) error {
 	r, err := j.m.Record(first.Name)
 	if err != nil {
 		return err
 	}
 	j.urls(ctx, r, first) // waits for its servers, so that the forks need not start them
-	names := make([]string, j.count-1)
-	for i := range names {
-		if name := j.o.Request.Name; name != "" {
-			names[i] = fmt.Sprint(name, "-", i+2)
-		}
-	}
 	forks, err := j.m.Clone(ctx, first.Name, instance.CloneOptions{Names: names, OnlyForks: true})
 	if err != nil && len(forks) == 0 {
 		return errors.Join(err, j.m.Delete(context.WithoutCancel(ctx), first.Name)) // nobody has worked in it
 	}
+	j.unlock()
 	j.sayLimits(r)
 	names = []string{first.Name}
 	for _, fork := range forks {

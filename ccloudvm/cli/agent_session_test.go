@@ -144,7 +144,7 @@ sed -i 20s/$/-its/ notes; git add -A; git commit -qm one; echo two >two; curl -s
 	d.onHost("grep -x mine last")
 
 	// The host loses its power.
-	d.must("agent", "shell", "--detach", "--", "echo three >three; sync; touch /tmp/written; sleep 1000")
+	d.must("agent", "shell", "--detach", "--", "echo three >three; sleep 15; touch /tmp/written; sleep 1000")
 	d.must("run", "--", "sh", "-c", "until [ -e /tmp/written ]; do sleep 1; done")
 	d.must("quit")
 	fails(exitGuest, "agent", "shell")
@@ -157,12 +157,14 @@ sed -i 20s/$/-its/ notes; git add -A; git commit -qm one; echo two >two; curl -s
 	d.onHost("grep four four")
 	d.must("delete")
 
-	d.must("agent", "shell", "--count", "2", "--name", "try", "--mem", "1G", "--disk", "8G", "--", "hostname >host")
+	if code, _ := d.call("it's piped\n", "agent", "shell", "--count", "2", "--name", "try", "--mem", "1G", "--disk", "8G", "--", "hostname >host; cat >input"); code != 0 {
+		t.Fatalf("--count: exit code %d", code)
+	}
 	urls := regexp.MustCompile(`http://\S+`).FindAllString(d.said, -1)
 	if len(urls) != 2 || urls[0] == urls[1] {
 		t.Errorf("the URLs are %q", urls)
 	}
-	d.onHost("git show agent-try-1:host | grep try-1; git show agent-try-2:host | grep try-2")
+	d.onHost("git show agent-try-1:host | grep try-1; git show agent-try-2:host | grep try-2; git show agent-try-2:input | grep piped")
 	d.must("delete", "--all")
 }
 

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -23,6 +24,7 @@ type Result struct {
 	Commits []string // "abc1234 subject" of the last 100 commits that the host's HEAD lacks, oldest first; untrusted text
 	Stat    string   // like git diff --shortstat, of the guest's work
 	Merge   string   // one shell line that merges Branch in the checkout as it is now; "" if it is already merged
+	Review  string   // a command that shows what that merge brings
 	Others  []string // refs that hold other work, as Rescue returns them
 }
 
@@ -74,7 +76,7 @@ func (c *Copy) Collect(ctx context.Context, g Guest, branch string) (Result, err
 	}
 	var r Result
 	if h.work {
-		m := planMerge(ctx, c.Checkout(), c.Collected.Commit, h)
+		m := c.planMerge(ctx, h)
 		if err := c.setBranch(ctx, branch, m); err != nil {
 			return r, err
 		}
@@ -83,6 +85,7 @@ func (c *Copy) Collect(ctx context.Context, g Guest, branch string) (Result, err
 	if r.Others, err = c.rescue(ctx, g, h.all); err != nil {
 		return r, err
 	}
+	r.Merge += c.submoduleFetches(ctx, r)
 	return r, c.storeLargeFiles(ctx, h.all)
 }
 
@@ -99,7 +102,7 @@ func (c *Copy) Finish(ctx context.Context, g Guest) (Result, error) {
 		return Result{Others: refs}, err // the work is safe without a merge
 	}
 	dir, branch := c.Checkout(), c.Remote+"/"+resultRef
-	m := planMerge(ctx, dir, c.Collected.Commit, h)
+	m := c.planMerge(ctx, h)
 	update := []string{"update-ref", "--no-deref", "refs/remotes/" + branch, m.tip}
 	if n := slices.IndexFunc(refs, func(ref string) bool { return resolve(ctx, dir, "refs/remotes/"+ref) == m.tip }); n < 0 {
 		refs = append(refs, branch)
@@ -111,6 +114,7 @@ func (c *Copy) Finish(ctx context.Context, g Guest) (Result, error) {
 	}
 	r := c.describe(ctx, h, m, branch)
 	r.Others = refs
+	r.Merge += c.submoduleFetches(ctx, r)
 	return r, nil
 }
 
@@ -286,13 +290,17 @@ func (c *Copy) fetchPack(ctx context.Context, g Guest, commit string, known []st
 // describe returns the result for a merge of the named branch.
 func (c *Copy) describe(ctx context.Context, h harvest, m merge, branch string) Result {
 	dir, commit := c.Checkout(), c.Collected.Commit
-	r := Result{Branch: branch, Merge: m.line(branch)}
-	log, _ := git(ctx, dir, "log", "--ignore-missing", "--no-show-signature", "--topo-order", "--reverse", fmt.Sprint("--max-count=", mostCommits), "--format=%h %<(120,trunc)%s", commit, "--not", "HEAD", "--")
+	into := cmp.Or(m.into, "HEAD")
+	r := Result{Branch: branch, Merge: m.line(branch), Review: guest.Quote("git", "diff", m.into+"..."+branch)}
+	log, _ := git(ctx, dir, "log", "--ignore-missing", "--no-show-signature", "--topo-order", "--reverse", fmt.Sprint("--max-count=", mostCommits), "--format=%h %<(120,trunc)%s", commit, "--not", into, "--")
 	for line := range strings.Lines(log) {
 		r.Commits = append(r.Commits, terminal.Printable(clip.Bytes(strings.TrimSpace(line), 500, "…")))
 	}
 	// Count from what the user has merged, unless that is everything, or HEAD is on another branch.
-	from, _ := git(ctx, dir, "merge-base", "HEAD", commit)
+	from, _ := git(ctx, dir, "merge-base", into, commit)
+	if from == "" {
+		r.Review = guest.Quote("git", "log", "-p", branch)
+	}
 	if from == "" || from == commit || h.base != "" && !isAncestor(ctx, dir, h.base, from) && isAncestor(ctx, dir, h.base, commit) {
 		from = cmp.Or(h.base, emptyTree(ctx, dir))
 	}

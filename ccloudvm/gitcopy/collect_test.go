@@ -73,7 +73,7 @@ func TestCollect(t *testing.T) {
 		{row{name: "no longer tracked", before: "git rm -q --cached b; sed -i 2s/$/mine/ n", guest: "sed -i 19s/$/work/ n"}, "", "D  b\n M n\n?? b\n", "", ""},
 		{row{name: "committed and pushed", before: "echo mine >a", after: all + "git push -q vm main; cd ../it*; " + commit}, plain, "mine\nwork\n", "cat a w", ""},
 		{row{name: "committed and staged", guest: commit, after: "echo 2 >a; " + all + "echo 2 >b; git add b; git config merge.ff false"}, "", "M  b\n", "", ""},
-		{row{name: "another branch on the host", guest: commit, after: "git switch -qc other HEAD^; echo 2 >a; " + all}, plain, "work\n", "cat w", ""},
+		{row{name: "another branch on the host", guest: commit, after: "git switch -qc other HEAD^; echo 2 >a; " + all}, "git switch main && " + plain, "work\n", "cat w", ""},
 		{row{name: "another branch in the guest", before: diverged + "echo draft >d", guest: "git switch -q side; echo work >w; " + all}, plain, "?? d\nside\n20\n", "cat a; tail -1 n", ""},
 		{row{name: "merge", before: diverged + "echo draft >d", guest: "git switch -q side; echo work >w; " + all + "git switch -q main; git commit -qm x --allow-empty; git merge -q --no-edit side"}, plain, "?? d\nside\n", "cat a", ""},
 		{row{name: "amended", before: "git branch other; echo draft >d", guest: "echo work >n; git add -A; git commit -q --amend -m n"}, plain, "?? d\nwork\n", "cat n", ""},
@@ -173,6 +173,13 @@ func TestMoreEditsAddOneCommit(t *testing.T) {
 	}
 }
 
+func TestTheMergeBringsASubmodulesCommit(t *testing.T) {
+	t.Parallel()
+	c := row{before: withSubmodules, guest: "cd lib; git switch -q main; " + commit + "cd ..; git commit -qam lib"}.play(t)
+	typeLine(t, c, collect(t, c))
+	shell(t, c.Dir, "git submodule update; grep work lib/w")
+}
+
 func TestCollectWithoutWriting(t *testing.T) {
 	t.Parallel()
 	require.Command(t, "setpriv")
@@ -222,6 +229,7 @@ func TestRefresh(t *testing.T) {
 		"merged":     {commit + "echo x >x; echo 2 >lib/f", "git merge -q agent", true, false},
 		"squashed":   {commit, "git merge -q --squash agent; git commit -qm squashed", true, false},
 		"discarded":  {commit, "git branch -qD agent; echo 2 >b", true, false},
+		"rejected":   {commit, "git branch -qD agent", true, false},
 		"submodule":  {"", "echo 2 >b; echo 2 >\"$(echo ../it*)/lib/f\"", false, true},
 		"newer work": {commit, "git merge -q agent; echo 3 >\"$(echo ../it*)/a\"", false, true},
 	} {

@@ -85,6 +85,7 @@ func mergeFrom(ctx context.Context, dir, parent, base, ours, theirs string) (tre
 type merge struct {
 	tip    string // the commit, or its merge with HEAD if git merge would not get that far
 	merged bool   // a merge would change nothing
+	into   string // the branch to merge into, unless it is checked out
 	before [][]string
 	flags  []string
 	after  [][]string
@@ -100,6 +101,19 @@ func (m merge) line(branch string) string {
 		commands = append(commands, guest.Quote(words...))
 	}
 	return strings.Join(commands, " && ")
+}
+
+// planMerge plans the merge of the collected work into the branch from which the copy was made. If
+// the user has merged it into another branch, that counts too.
+func (c *Copy) planMerge(ctx context.Context, h harvest) merge {
+	dir, commit := c.Checkout(), c.Collected.Commit
+	current, _ := git(ctx, dir, "symbolic-ref", "--quiet", "HEAD")
+	if c.Branch == "" || current == "" || current == c.Branch || resolve(ctx, dir, c.Branch) == "" ||
+		current != "refs/heads/"+c.Collected.Branch && isAncestor(ctx, dir, commit, "HEAD") {
+		return planMerge(ctx, dir, commit, h)
+	}
+	into := strings.TrimPrefix(c.Branch, "refs/heads/")
+	return merge{tip: commit, into: into, merged: isAncestor(ctx, dir, commit, c.Branch), before: [][]string{{"git", "switch", into}}}
 }
 
 // planMerge finds the commands that merge a commit and lose nothing of the user's. It changes no
@@ -283,4 +297,21 @@ func (m *merge) protect(status map[string]string, edited, untracked []string, ca
 		m.flags = append(m.flags, "--autostash")
 	}
 	m.after = append(m.after, on(uncached, "git", "rm", "-q", "--cached", "--ignore-unmatch")...)
+}
+
+// submoduleFetches returns the commands to append to a merge that moves a submodule to a commit of
+// the guest's. Only the superproject has fetched that commit, so `git submodule update` would fail.
+func (c *Copy) submoduleFetches(ctx context.Context, r Result) (commands string) {
+	if r.Merge == "" {
+		return ""
+	}
+	dir := c.Checkout()
+	names, _ := submodules(ctx, dir) // without them, the merge itself still works
+	for _, name := range names {
+		id, sub := resolve(ctx, dir, c.Collected.Commit+":"+name), path.Join(dir, name)
+		if id != "" && terminal.Printable(sub) == sub && resolve(ctx, sub, id+"^{commit}") == "" && resolve(ctx, dir, id+"^{commit}") != "" {
+			commands += " && " + guest.Quote("git", "-C", sub, "fetch", "--quiet", "--no-recurse-submodules", dir, id+":refs/remotes/"+c.Remote+"/"+resultRef+"-"+id[:7])
+		}
+	}
+	return commands
 }

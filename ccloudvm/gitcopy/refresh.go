@@ -10,9 +10,9 @@ import (
 const defaultBranch = "ccloudvm-work"
 
 // Refresh makes the guest's copy equal to the checkout again, if that has changed since it was
-// sent. Ignored files stay. It first collects the guest's work, and only reports behind unless the
-// user has merged that work or has deleted its branch. No program should be writing to the copy.
-// The caller must save c, even after an error.
+// sent, or if the user has deleted the result's branch. Ignored files stay. It first collects the
+// guest's work, and only reports behind unless the user has merged that work or has deleted its
+// branch. No program should be writing to the copy. The caller must save c, even after an error.
 func (c *Copy) Refresh(ctx context.Context, g Guest) (refreshed, behind bool, err error) {
 	if c.Checkout() != c.Dir {
 		return false, false, nil // the worktree is gone
@@ -22,16 +22,17 @@ func (c *Copy) Refresh(ctx context.Context, g Guest) (refreshed, behind bool, er
 		return false, false, err
 	}
 	defer s.remove()
-	if stamp, err := c.inGuest(ctx, g, nil, "send.stamp"); err != nil || stamp == s.stamp {
+	last := *cmp.Or(c.Collected, &Collected{})
+	deleted := last.Branch != "" && last.Commit != "" && last.Remote == c.Remote && resolve(ctx, c.Dir, "refs/heads/"+last.Branch) == ""
+	if stamp, err := c.inGuest(ctx, g, nil, "send.stamp"); err != nil || stamp == s.stamp && !deleted {
 		return false, false, err
 	}
-	last := *cmp.Or(c.Collected, &Collected{})
 	h, err := c.harvest(ctx, g)
 	if err != nil {
 		return false, false, err
 	}
 	if h.work {
-		discarded := last.Branch != "" && last.Commit == c.Collected.Commit && resolve(ctx, c.Dir, "refs/heads/"+last.Branch) == ""
+		discarded := deleted && last.Commit == c.Collected.Commit
 		if m := planMerge(ctx, c.Dir, c.Collected.Commit, h); !m.merged && !discarded {
 			return false, true, c.setBranch(ctx, cmp.Or(last.Branch, defaultBranch), m)
 		}

@@ -26,7 +26,7 @@ func agentCall(ctx context.Context, r Runner, cmd guest.Command, args ...string)
 	cmd.Argv, cmd.Stderr = script.Argv, cmp.Or[io.Writer](cmd.Stderr, &complaint)
 	err = r.Run(ctx, cmd)
 	if errors.As(err, new(*guest.ExitError)) && ctx.Err() == nil {
-		return ccloudvm.GuestError(err, "cannot %s the agent:%s", args[0], lastErrors(cmp.Or(complaint.String(), err.Error())))
+		return ccloudvm.GuestError(nil, "cannot %s the agent:%s", args[0], lastErrors(cmp.Or(complaint.String(), err.Error())))
 	}
 	return err
 }
@@ -47,14 +47,22 @@ type AgentStart struct {
 	Argv     []string
 	Dir      string
 	Env      map[string]string
-	Headless bool // it has no terminal
+	Headless bool   // it has no terminal
+	Input    string // of a headless agent
 }
+
+// flushSooner limits what a power failure loses to the last few seconds, instead of half a minute.
+const flushSooner = "(sudo -n sh -c 'cd /proc/sys/vm; echo 100 >dirty_expire_centisecs; echo 200 >dirty_writeback_centisecs' </dev/null >/dev/null 2>&1 &)\n"
 
 // StartAgent starts a coding agent, which outlives the connection.
 func (g *Guest) StartAgent(ctx context.Context, s AgentStart) error {
 	ctx, cancel := withDefaultLimit(ctx, "the agent's start")
 	defer cancel()
-	script := s.Prepare + "\nexec " + guest.Quote(s.Argv...) + "\n"
+	script := "exec " + guest.Quote(s.Argv...) + "\n"
+	if s.Input != "" {
+		script = guest.Quote("printf", "%s", s.Input) + " | " + script
+	}
+	script = flushSooner + s.Prepare + "\n" + script
 	return agentCall(ctx, g, guest.Command{Login: true, Dir: s.Dir, Env: s.Env, Stdin: strings.NewReader(script)}, "start", s.Name, strconv.FormatBool(s.Headless))
 }
 

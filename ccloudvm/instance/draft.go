@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -42,7 +40,7 @@ func (m *Manager) Reserve(ctx context.Context, r *state.Record) (*Draft, error) 
 	r.SharePorts = state.SharePorts
 	namesake := r.Workload
 	if a := r.Agent(); a != nil {
-		namesake = a.Dir + "-" + strings.ReplaceAll(cmp.Or(a.Branch, "detached"), "/", "-")
+		namesake = a.Namesake()
 	} else if r.Project != nil {
 		namesake = r.Project.Dir + "-" + r.Project.Machine
 	}

@@ -5,7 +5,10 @@ package project
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"strings"
@@ -37,6 +40,13 @@ func (p *Project) AgentVM(branch, name string) *state.Record {
 	return nil
 }
 
+// LockAgent waits until no other command is starting the agent of a branch, or the one named by
+// o.Request.Name. The caller holds the lock until it has started its own.
+func (p *Project) LockAgent(ctx context.Context, branch string, o Options) (io.Closer, error) {
+	file := fmt.Sprintf("%s.%.4x", p.lockFile(), sha256.Sum256([]byte(cmp.Or(o.Request.Name, " "+branch))))
+	return p.lockAndClaim(ctx, file, o)
+}
+
 // FollowAgents tells the agents' VMs where the directory is, if it has moved.
 func (p *Project) FollowAgents(ctx context.Context) (err error) {
 	for _, r := range p.agents {
@@ -64,7 +74,7 @@ type AgentRequest struct {
 // o.Request.Name is as for [Project.AgentVM]. A failure of the project's commands is only a
 // warning, because it may be what the agent is to fix.
 func (p *Project) UpAgent(ctx context.Context, a AgentRequest, o Options) (VM, error) {
-	lock, err := p.lockAndClaim(ctx, o)
+	lock, err := p.lockAndClaim(ctx, p.lockFile(), o)
 	if err != nil {
 		return VM{}, err
 	}

@@ -56,7 +56,7 @@ func limited(ctx context.Context, what string) (context.Context, context.CancelF
 // Up makes the project's VMs run as its file says, and then runs their commands. After an
 // interruption or a failure, another call continues.
 func (p *Project) Up(ctx context.Context, o Options) ([]VM, error) {
-	lock, err := p.lockAndClaim(ctx, o)
+	lock, err := p.lockAndClaim(ctx, p.lockFile(), o)
 	if err != nil {
 		return nil, err
 	}
@@ -118,11 +118,11 @@ func (p *Project) withDiskAdvice(ctx context.Context, name string, err error) er
 }
 
 // lockAndClaim is lock, after which it reads the project's VMs again.
-func (p *Project) lockAndClaim(ctx context.Context, o Options) (*flock.Flock, error) {
+func (p *Project) lockAndClaim(ctx context.Context, file string, o Options) (*flock.Flock, error) {
 	if _, err := p.m.Caller.Settings(); err != nil {
 		return nil, err
 	}
-	lock, err := p.lock(ctx, o)
+	lock, err := p.lock(ctx, file, o)
 	if err != nil {
 		return nil, err
 	}
@@ -134,20 +134,20 @@ func (p *Project) lockAndClaim(ctx context.Context, o Options) (*flock.Flock, er
 	return lock, nil
 }
 
-// lock waits until no other up works on the directory.
-func (p *Project) lock(ctx context.Context, o Options) (*flock.Flock, error) {
-	if err := os.MkdirAll(filepath.Dir(p.lockFile()), 0o700); err != nil {
+// lock waits until no other command has a lock file of the directory.
+func (p *Project) lock(ctx context.Context, file string, o Options) (*flock.Flock, error) {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return nil, ccloudvm.HostError("cannot create the state directory", err)
 	}
 	if err := checkPlace(p.m, p.Dir); err != nil {
 		return nil, err
 	}
-	lock := flock.New(p.lockFile())
+	lock := flock.New(file)
 	if locked, _ := lock.TryLock(); locked {
 		return lock, nil
 	}
 	o.Say("Waiting for another `ccloudvm up` or `ccloudvm agent` in %s.", p.Dir)
-	ctx, cancel := limited(ctx, "the other `ccloudvm up`")
+	ctx, cancel := limited(ctx, "the other command")
 	defer cancel()
 	if _, err := lock.TryLockContext(ctx, 100*time.Millisecond); err != nil {
 		return nil, instance.EndedBy(ctx, ccloudvm.HostError("cannot lock the project", err), "lock")

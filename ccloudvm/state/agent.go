@@ -1,6 +1,10 @@
 package state
 
-import "time"
+import (
+	"cmp"
+	"strings"
+	"time"
+)
 
 // Agent describes the coding agent of a VM that `ccloudvm agent` made.
 type Agent struct {
@@ -20,6 +24,11 @@ type Agent struct {
 	Headless bool      `json:"headless,omitempty"` // it was started without a terminal
 	// Unreported is set from the agent's start until the user has seen how it ended.
 	Unreported bool `json:"unreported,omitempty"`
+}
+
+// Namesake returns the path after which [ChooseName] names the agent's VM.
+func (a Agent) Namesake() string {
+	return a.Dir + "-" + strings.ReplaceAll(cmp.Or(a.Branch, "detached"), "/", "-")
 }
 
 // Agent returns the instance's coding agent, or nil.
