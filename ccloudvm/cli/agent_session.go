@@ -173,7 +173,7 @@ func (j *agentJob) report(ctx context.Context, r *state.Record, now guestos.Agen
 func describeResult(result gitcopy.Result) (lines []string) {
 	if len(result.Others) > 0 {
 		review := guest.Quote(slices.Concat([]string{"git", "log", "-p"}, result.Others, []string{"--not", "HEAD"})...)
-		lines = append(lines, "Work outside its branch was fetched as "+strings.Join(result.Others, ", ")+". Review it with `"+review+"`, and pass such a name to `git merge`.")
+		lines = append(lines, "Its other branches, stashes and nested repositories were fetched as "+strings.Join(result.Others, ", ")+". Review them with `"+review+"`.")
 	}
 	switch {
 	case result.Branch == "" && len(result.Others) == 0:

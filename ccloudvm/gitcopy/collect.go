@@ -184,7 +184,9 @@ func (c *Copy) fetchHead(ctx context.Context, g Guest, h *harvest) error {
 		}
 	}
 	work := cmp.Or(replaced[tip], tip)
-	if work == "none" || last.Work == "" && (work == h.base || slices.Contains(known, "^"+work)) {
+	// The host may know the commit of the guest's edits, from a fork that has made the same ones.
+	isHosts := work == h.base || slices.Contains(known, "^"+work) && (work != tip || tip == head)
+	if work == "none" || last.Work == "" && isHosts {
 		return nil
 	}
 	next := last

@@ -173,6 +173,18 @@ func TestMoreEditsAddOneCommit(t *testing.T) {
 	}
 }
 
+func TestForksWithTheSameEditsEachGetABranch(t *testing.T) {
+	t.Parallel()
+	c := send(t, committed)
+	fork := *c
+	fork.Remote = "fork"
+	shell(t, c.GuestDir, "echo 2 >a")
+	collect(t, c)
+	if r, err := fork.Collect(t.Context(), here{}, "other"); r.Branch != "other" || len(r.Commits) != 1 || err != nil {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}
+
 func TestTheMergeBringsASubmodulesCommit(t *testing.T) {
 	t.Parallel()
 	c := row{before: withSubmodules, guest: "cd lib; git switch -q main; " + commit + "cd ..; git commit -qam lib"}.play(t)

@@ -213,7 +213,7 @@ func (p *Project) refreshCopy(ctx context.Context, name string, o Options) error
 		o.Say("%s has the checkout as it is now.", name)
 	case behind || r.Copy.ResultIsEdited(ctx):
 		branch := cmp.Or(cmp.Or(r.Copy.Collected, &gitcopy.Collected{}).Branch, AgentBranch(name))
-		o.Say("warning: %s continues from its own work, without your later changes. To start from those, merge or delete the branch %s first.", name, branch)
+		o.Say("warning: %s continues from its own files, because the branch %s has work that you have not merged. To start from your checkout, merge or delete that branch first.", name, branch)
 	}
 	return nil
 }
