@@ -38,7 +38,7 @@ var answers = map[string]string{
 	"ccloudvm port forward":       "use/ccloudvm",
 	"ccloudvm resize memory disk": "use/ccloudvm",
 	"ccloudvm macos":              "use/download",
-	"vs code remote ssh":          "use/ccloudvm",
+	"vs code remote ssh":          "use/vm-settings",
 }
 
 // makeSite runs `make docs`, and returns the site's URL.
