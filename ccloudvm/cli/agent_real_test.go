@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/agent/agenttest"
@@ -123,35 +122,4 @@ func TestDevelopmentVMRealAgents(t *testing.T) {
 	if slices.ContainsFunc(u.mock.Requests(), func(r agenttest.Request) bool { return r.Key != "" && r.Key != u.mock.Key }) {
 		t.Error("a placeholder has reached the API")
 	}
-}
-
-// BenchmarkAgent compares the time until Codex sends its first request with that of `run --rm
-// --copy`, which has the same program among the project's tools.
-func BenchmarkAgent(b *testing.B) {
-	u := newVendorsUser(b)
-	u.onHost(`git rm -q index.html; git commit -qm 'No server'; git clone -q . ../peer; cd ../peer
-printf 'version: 1\ninherits: dev\npackages: [ripgrep, tmux]\ntools: {node: "24", "npm:@openai/codex": latest}\n' >ccloudvm.yaml`)
-	u.env = append(u.env, "CODEX_API_KEY="+u.mock.Key)
-	peer := *u.binary
-	peer.dir += "/../peer"
-	firstRequest := func(p *binary, args ...string) float64 {
-		before, begun := len(u.mock.Requests()), time.Now()
-		p.must(args...)
-		return u.mock.Requests()[before].Time.Sub(begun).Seconds()
-	}
-	round := func() (ours, its float64) {
-		ours = firstRequest(u.binary, "agent", "codex", "--", "Hello")
-		u.must("delete")
-		return ours, firstRequest(&peer, "run", "--rm", "--copy", "--image", "build", "--egress", "@debian,@mise,@npm,api.openai.com,"+strings.TrimPrefix(u.mirrorURL, "http://"),
-			"--secret", "CODEX_API_KEY=api.openai.com", "--", "codex", "exec", "--dangerously-bypass-approvals-and-sandbox", "Hello")
-	}
-	round()
-	u.offline.Store(true)
-	round() // the first VM from a layer saves its RAM
-	took := map[string][]float64{}
-	for b.Loop() {
-		ours, its := round()
-		took["agent-s"], took["run-s"], took["agent/run"] = append(took["agent-s"], ours), append(took["run-s"], its), append(took["agent/run"], ours/its)
-	}
-	report(b, took)
 }
