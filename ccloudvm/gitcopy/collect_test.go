@@ -43,7 +43,7 @@ func typeLine(t *testing.T, c *Copy, r Result) {
 }
 
 func TestCollect(t *testing.T) {
-	require.Push(t)
+	require.Slow(t)
 	const (
 		all      = "git add -A; git commit -qm all; "
 		plain    = "git merge --no-edit agent"
@@ -229,7 +229,7 @@ func TestFinish(t *testing.T) {
 }
 
 func TestRefresh(t *testing.T) {
-	require.Push(t)
+	require.Slow(t)
 	const state = "git status --porcelain -b; git rev-parse HEAD; git diff; git diff --cached; cat d* 2>/dev/null || :"
 	for name, s := range map[string]struct {
 		guest, host       string

@@ -142,7 +142,7 @@ w'; chmod +x a; ln -s /etc/passwd link; echo x >local; echo local >>.git/info/ex
 const withSide = "git switch -qc side; echo side >a; git commit -qam side; echo side >s; git add s; git commit -qm more; git switch -q main; echo main >a; git commit -qam main\n"
 
 func TestAnOperationCanBeContinued(t *testing.T) {
-	require.Push(t)
+	require.Slow(t)
 	for start, verb := range map[string]string{
 		"git merge side": "merge",
 		"git branch -m side x; git fetch -q . x; git branch -qD x; echo 2 >b; git merge --autostash FETCH_HEAD": "merge",
