@@ -18,7 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// Result is the guest's work, as Collect has put it on the host.
+// Result describes the branch and the other refs that Collect has fetched from the guest.
 type Result struct {
 	Branch  string   // local branch of the host with the guest's work; "" if the guest has changed nothing
 	Commits []string // "abc1234 subject" of the last 100 commits that the host's HEAD lacks, oldest first; untrusted text
@@ -118,7 +118,7 @@ func (c *Copy) Finish(ctx context.Context, g Guest) (Result, error) {
 	return r, nil
 }
 
-// A harvest is the state of the guest, whose HEAD and edits have reached the host as c.Collected.
+// A harvest describes the guest after its HEAD and edits were fetched into c.Collected.
 type harvest struct {
 	all     Work
 	base    string            // the host's HEAD when the copy was sent; may be empty
