@@ -13,6 +13,7 @@ import (
 	"hash"
 	"io"
 	"path"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -23,6 +24,12 @@ import (
 const (
 	MaxFiles = 500_000
 	MaxBytes = 96 << 20
+)
+
+// Bounds of the answer to Request.Fetch.
+const (
+	MaxFetched      = 32 << 20 // bytes of content
+	MaxFetchedFiles = 2000
 )
 
 // Version is a hash of a file's base name, type and content. The zero value is an absent file.
@@ -67,6 +74,23 @@ type Request struct {
 	// Examine asks for these files, with their Blob.
 	Examine []string `cbor:"2,keyasint,omitempty"`
 	Changes []Change `cbor:"3,keyasint,omitempty"`
+	// Fetch asks for those of these files that have changed Within a time. Nodes before release 0.7
+	// ignore it.
+	Fetch  []string      `cbor:"4,keyasint,omitempty"`
+	Within time.Duration `cbor:"5,keyasint,omitempty"`
+	// Room is the most bytes of content to return, up to MaxFetched.
+	Room int64 `cbor:"6,keyasint,omitempty"`
+}
+
+// Fetched is a regular file or a directory that has changed.
+type Fetched struct {
+	Path string `cbor:"1,keyasint"`
+	Kind Kind   `cbor:"2,keyasint"`
+	Mode uint32 `cbor:"3,keyasint,omitempty"` // permission bits
+	// Whole is false if Content or Children would exceed a bound, or the file was being written.
+	Whole    bool     `cbor:"4,keyasint,omitempty"`
+	Content  []byte   `cbor:"5,keyasint,omitempty"`
+	Children []string `cbor:"6,keyasint,omitempty"` // base names; that of a directory ends with a slash
 }
 
 // Sent is what a volume's record has about a file.
@@ -87,6 +111,7 @@ type File struct {
 	Has      Version `cbor:"4,keyasint,omitzero"`
 	Blob     string  `cbor:"5,keyasint,omitempty"` // in hexadecimal; see NewBlob
 	Modified int64   `cbor:"6,keyasint,omitempty"` // Unix time; set with Blob
+	Empty    bool    `cbor:"7,keyasint,omitempty"` // a directory without a record has no entries
 }
 
 // Action is what a Change does.
@@ -122,6 +147,7 @@ type Response struct {
 	Provisional bool      `cbor:"2,keyasint,omitempty"`
 	Files       []File    `cbor:"3,keyasint,omitempty"`
 	Refused     []Refusal `cbor:"4,keyasint,omitempty"`
+	Fetched     []Fetched `cbor:"5,keyasint,omitempty"`
 }
 
 // Origin says how a volume's record began.

@@ -42,6 +42,8 @@ type comparison struct {
 	files       map[string]*file
 	sorted      []*file         // parents first
 	strangers   []*file         // only the volume has them
+	created     map[string]bool // directories with files that the record lacks
+	newBytes    int64           // of the new, ignored path that is being walked
 	skipped     map[string]bool // with everything below them
 	databases   Databases
 	absent      bool // the folder does not exist
@@ -51,10 +53,11 @@ type comparison struct {
 
 	decisions
 	unreadable, refused []foldersync.Refusal
+	unsent              []unsent
 }
 
 func newComparison(f *Folder, request Request) *comparison {
-	c := &comparison{Folder: f, Request: request, files: map[string]*file{}, skipped: map[string]bool{}, databases: Databases{}}
+	c := &comparison{Folder: f, Request: request, files: map[string]*file{}, created: map[string]bool{}, skipped: map[string]bool{}, databases: Databases{}}
 	c.git = &repository{machine: f.machine, root: f.Folder.Path}
 	for _, name := range f.Covered {
 		c.skipped[name] = true
@@ -80,8 +83,9 @@ func (c *comparison) addWithParents(name string) {
 	}
 }
 
-// selects reports whether the scope includes an edit of a file that exists.
-func (c *comparison) selects(name string) bool {
+// matters reports whether a problem with a file deserves a warning at every command. For other
+// files, one note is enough.
+func (c *comparison) matters(name string) bool {
 	return c.Scope != Tracked || c.git.listed[name] != unlisted
 }
 
@@ -140,6 +144,7 @@ func (c *comparison) gatherAll(ctx context.Context) error {
 			c.file(remote.Path).File = remote
 		} else {
 			c.strangers = append(c.strangers, &file{File: remote})
+			c.created[remote.Path] = remote.Kind == foldersync.Directory && !remote.Empty
 		}
 	}
 	if c.absent {
@@ -148,7 +153,7 @@ func (c *comparison) gatherAll(ctx context.Context) error {
 	for _, name := range c.git.omitted {
 		c.skipped[name] = true
 	}
-	c.walk(ctx, ".")
+	c.walk(ctx, ".", false)
 	// A file system that ignores case may list a file under another name than git does.
 	var missed []string
 	for name := range c.git.listed {
@@ -186,7 +191,7 @@ func (c *comparison) dropSkipped(ctx context.Context) {
 			return true
 		}
 		if database := c.databases.Of(f.Path, !f.isDirectory()); database != "" && c.Scope != Named {
-			if f.local != nil && !f.isDirectory() && c.selects(f.Path) && !c.predates(f) && !slices.Contains(c.keptDatabases, database) {
+			if f.local != nil && !f.isDirectory() && (c.matters(f.Path) || !f.Has.Exists()) && !c.predates(f) && !slices.Contains(c.keptDatabases, database) {
 				c.keptDatabases = append(c.keptDatabases, database)
 			}
 			return true
@@ -203,7 +208,9 @@ func (c *comparison) dropSkipped(ctx context.Context) {
 		unknown = append(unknown, f.gitName())
 	}
 	c.ignored = c.git.ignored(ctx, unknown)
-	c.sorted = slices.DeleteFunc(c.sorted, func(f *file) bool { return f.local == nil && c.ignored[f.Path] })
+	c.sorted = slices.DeleteFunc(c.sorted, func(f *file) bool {
+		return f.local == nil && c.ignored[f.Path] && !(f.Has.Exists() && f.untouched())
+	})
 }
 
 // gitName is the name of a file of the volume for repository.ignored.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/internal/foldersync"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // decisions are the outcome of a comparison.
@@ -15,18 +17,20 @@ type decisions struct {
 
 	conflicts     []*file // both sides have changed them
 	theirs        []*file // only a service has changed or deleted them, and the user may want them
-	withheld      []*file // edits that the scope leaves out
-	diverged      []*file // those that a service has changed too
 	leftOver      []*file // deletions that git cannot undo
 	keptDatabases []string
 
 	writing map[string]bool // directories that the changes create
 	blocked map[string]bool // paths that do not become what the user has
+	filled  map[string]bool // the user's directories that have entries
 }
 
 func (c *comparison) decideAll(ctx context.Context) {
-	c.writing, c.blocked = map[string]bool{}, map[string]bool{}
+	c.writing, c.blocked, c.filled = map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, f := range c.sorted {
+		if f.local != nil {
+			c.filled[path.Dir(f.Path)] = true
+		}
 		switch {
 		case f.local == nil:
 		case len(c.blocked) > 0 && isBelow(f.Path, c.blocked):
@@ -69,7 +73,7 @@ func (c *comparison) decideUnedited(f *file) {
 		modes &^= 0o020 // the umask of a checkout decides it
 	}
 	switch kind := foldersync.Kind(f.local.Typeflag); {
-	case modes != 0 && kind == f.Kind && kind != foldersync.Link && c.selects(f.Path):
+	case modes != 0 && kind == f.Kind && kind != foldersync.Link:
 		c.writes = append(c.writes, foldersync.Change{Path: f.Path, Action: foldersync.Chmod, Sent: sent})
 	case sent.Tracked != f.Sent.Tracked:
 		sent.Mode = f.Sent.Mode
@@ -85,17 +89,10 @@ func (c *comparison) decideUnedited(f *file) {
 
 // decideEdit handles a file that is new or has changed.
 func (c *comparison) decideEdit(f *file) {
-	switch replaceable := c.replaceable(f); {
-	case !c.selects(f.Path):
-		if replaceable && !f.isDirectory() {
-			c.withheld = append(c.withheld, f)
-		} else if !replaceable && f.Sent.Version.Exists() {
-			c.diverged = append(c.diverged, f)
-		}
-	case !replaceable:
-		c.conflicts, c.blocked[f.Path] = append(c.conflicts, f), true
-	default:
+	if c.replaceable(f) {
 		c.write(f)
+	} else {
+		c.conflicts, c.blocked[f.Path] = append(c.conflicts, f), true
 	}
 }
 
@@ -120,7 +117,7 @@ func (c *comparison) decideDeletion(ctx context.Context, f *file, emptied bool) 
 	case !f.Has.Exists():
 		return recorded
 	case f.Kind == foldersync.Directory:
-		return emptied || c.Scope == Named && (recorded || c.cameFromHere(f)) || recorded && c.Scope == All && !c.emptied && c.cameFromHere(f)
+		return emptied || c.Scope == Named && (recorded || c.cameFromHere(f)) || recorded && c.followsDeletion(f) && c.cameFromHere(f)
 	case c.Scope == Named:
 		if f.untouched() && f.Sent.Tracked || c.stored[f.Path] && recorded || c.cameFromHere(f) {
 			return true
@@ -131,7 +128,7 @@ func (c *comparison) decideDeletion(ctx context.Context, f *file, emptied bool) 
 		}
 		c.record(f, foldersync.Sent{Version: f.Has, Tracked: true}) // in case the transfer is interrupted
 		return true
-	case c.wasTracked(ctx, f) || c.Scope == All && !c.emptied && f.untouched() && c.cameFromHere(f):
+	case !c.ignored[f.Path] && c.wasTracked(ctx, f), c.followsDeletion(f) && f.untouched() && c.cameFromHere(f):
 		if c.replaceable(f) {
 			return true
 		}
@@ -143,6 +140,23 @@ func (c *comparison) decideDeletion(ctx context.Context, f *file, emptied bool) 
 	}
 	c.conflicts = append(c.conflicts, f)
 	return false
+}
+
+// buildOutput matches the outermost directory of a path that package managers and builds usually
+// write.
+var buildOutput = lazyregexp.New(`^(.*?/)??(\.next|\.nuxt|\.output|\.?venv|_site|build|dist|node_modules|out|target|vendor)/`)
+
+// followsDeletion reports whether a file that git never had is deleted with the user's copy. The
+// volume may have the only copy of data, so that holds just for a draft among the code, and for
+// build output that has been replaced.
+func (c *comparison) followsDeletion(f *file) bool {
+	if c.emptied {
+		return false
+	}
+	if output := strings.TrimSuffix(buildOutput.FindString(f.Path), "/"); output != "" && c.filled[output] {
+		return true
+	}
+	return !c.ignored[f.Path] && (c.Scope == All || c.git.listed[path.Dir(f.Path)] == tracked && f.Kind != foldersync.Directory)
 }
 
 // wasTracked reports whether a deleted file is code that git has, rather than data.

@@ -1,6 +1,7 @@
-// Package edits sends the user's edits of a mounted folder to its volume (ADR 126). It compares
-// three states of each file: what was last sent, what the user has, and what the volume has. It
-// destroys nothing that a service has written. Start reading at [Folder.Send].
+// Package edits sends the user's edits of a mounted folder to its volume, and fetches the code that
+// the user's commands write there (ADRs 126 and 146). It compares three states of each file: what
+// was last sent, what the user has, and what the volume has. It destroys nothing that a service has
+// written. Start reading at [Folder.Send].
 package edits
 
 import (
@@ -13,6 +14,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -27,10 +29,9 @@ type Scope int
 
 // Scopes.
 const (
-	// Tracked selects edits and deletions of files that git tracks or tracked, and new files that
-	// it does not ignore.
+	// Tracked selects all edits and new files, and the deletions of code and of build output.
 	Tracked Scope = iota
-	// All also selects the edits of other files.
+	// All also selects huge new directories, and the deletion of any file that git does not ignore.
 	All
 	// Named selects the edits and deletions of [Request.Names].
 	Named
@@ -41,11 +42,15 @@ type Request struct {
 	Scope  Scope
 	Names  []string // relative to the folder, with slashes
 	DryRun bool
+	// Since, if set, is when a command of the user's began. The code that has changed in the volume
+	// since then is fetched.
+	Since time.Time
 }
 
 // Result says what was sent, or would be.
 type Result struct {
 	Written, Deleted []string // without directories
+	Fetched          []string // from the volume
 	// Provisional means that a node has yet to create the volume, or may create it again.
 	Provisional bool
 	// Unsettled are the files that kept changing, and were not sent.
@@ -70,7 +75,7 @@ type Folder struct {
 	sent    *supply.Sent // nil until it is needed
 }
 
-// New returns the folder of a path that is not a single file.
+// New returns a Folder that syncs a directory to a volume.
 func New(c Syncer, m machine.Machine, written compose.WrittenPath, volume api.Volume) *Folder {
 	return &Folder{WrittenPath: written, client: c, machine: m, volume: volume}
 }
@@ -83,7 +88,15 @@ const maxAttempts = 3
 func (f *Folder) Send(ctx context.Context, request Request) (result Result, err error) {
 	for range maxAttempts {
 		c := newComparison(f, request)
-		if err = c.run(ctx); err == nil && !request.DryRun {
+		err = c.run(ctx)
+		if err == nil && !request.Since.IsZero() {
+			request.Since = time.Time{}
+			if result.Fetched, err = c.fetch(ctx); err == nil && len(result.Fetched) > 0 {
+				c = newComparison(f, request) // it records them, and names those that remain
+				err = c.run(ctx)
+			}
+		}
+		if err == nil && !request.DryRun {
 			err = c.apply(ctx)
 		}
 		if errors.Is(err, cluster.ErrNotFound) && !c.answered {

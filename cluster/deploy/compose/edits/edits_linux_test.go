@@ -1,6 +1,7 @@
 package edits_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,9 +138,9 @@ func contents(t *testing.T, root string) map[string]string {
 	return all
 }
 
-func (d *desk) listing() string {
+func (d *desk) listing(root string) string {
 	var words []string
-	for name, text := range contents(d.T, d.volume) {
+	for name, text := range contents(d.T, root) {
 		words = append(words, name+"="+text)
 	}
 	slices.Sort(words)
@@ -152,6 +153,7 @@ func TestSend(t *testing.T) {
 		repository = plain + "; echo data >.gitignore; git init -q; commit"
 	)
 	all, named := edits.Request{Scope: edits.All}, func(names ...string) edits.Request { return edits.Request{Scope: edits.Named, Names: names} }
+	built := func(d *desk) { d.user("mkdir -p dist/js; echo 1 >dist/js/old"); d.send(edits.Request{}) }
 	for name, c := range map[string]struct {
 		start, service, user string
 		prepare              func(*desk)
@@ -162,10 +164,15 @@ func TestSend(t *testing.T) {
 		"a dry run":                               {user: "echo 2 >a; rm -r d", request: edits.Request{DryRun: true}, want: "a=1 d/b=1 data/x=1"},
 		"types change":                            {user: "rm -r a d; mkdir a; echo 2 | tee a/n d", want: "a/n=2 d=2 data/x=1"},
 		"odd names":                               {user: `echo 2 | tee ':!x' "$(printf 'b\n\377')" -- -c`, want: "-c=2 :!x=2 a=1 b\n\xff=2 d/b=1 data/x=1"},
-		"ignored files wait for a watch":          {user: "echo 2 | tee data/x data/y", want: "a=1 d/b=1 data/x=1", says: "edits of ./src/data/x have not reached web, because git ignores them"},
-		"a watch sends ignored files":             {user: "echo 2 | tee data/x data/y", request: all, want: "a=1 d/b=1 data/x=2 data/y=2"},
-		"ignored files are not deleted":           {user: "rm -r data", request: all, want: "a=1 d/b=1 data/x=1"},
-		"outside git":                             {start: plain, user: "echo 2 >a; rm -r d", want: "a=1 d/b=1 data/x=1", says: "./src is not in a git repository; to send them, run `ciao compose watch`, or `ciao compose cp ./src/a web:/app/a`"},
+		"ignored files":                           {user: "echo .env >>.gitignore; echo 2 | tee data/x data/y .env", want: ".env=2 a=1 d/b=1 data/x=2 data/y=2"},
+		"build output is replaced":                {start: repository + "; echo dist >>.gitignore", prepare: built, user: "rm -r dist; mkdir dist; echo 2 >dist/new", want: "a=1 d/b=1 data/x=1 dist/new=2"},
+		"build output is removed":                 {start: repository + "; echo dist >>.gitignore", prepare: built, user: "rm -r dist", want: "a=1 d/b=1 data/x=1 dist/js/old=1", says: "keeps ./src/dist/js/old"},
+		"their ignored directory":                 {service: "mkdir data/own; echo s >data/own/a", user: "mkdir data/own; echo 2 >data/own/b", want: "a=1 d/b=1 data/own/a=s data/x=1", says: "`ciao compose exec web rm -r /app/data/own`"},
+		"their empty directory":                   {service: "mkdir data/own", user: "mkdir data/own; echo 2 >data/own/b", want: "a=1 d/b=1 data/own/b=2 data/x=1"},
+		"a huge ignored directory":                {user: "mkdir data/all; echo 2 | tee a data/all/a; truncate -s 2G data/all/b", want: "a=2 d/b=1 data/x=1", says: "./src/data/all is not sent"},
+		"a new ignored database":                  {user: "echo 2 >data/a.db", want: "a=1 d/b=1 data/x=1", says: "./src/data/a.db looks like a database"},
+		"ignored data is not deleted":             {prepare: func(d *desk) { d.user("echo 1 >data/y"); d.send(all) }, user: "rm -r data", request: all, want: "a=1 d/b=1 data/x=1 data/y=1", says: "keeps ./src/data/y"},
+		"outside git":                             {start: plain, user: "echo 2 | tee a n; rm -r d", want: "a=2 d/b=1 data/x=1 n=2"},
 		"a watch outside git":                     {start: plain, prepare: func(d *desk) { d.user("echo 2 >n"); d.send(all) }, user: "echo 2 >a; rm n", request: all, want: "a=2 d/b=1 data/x=1"},
 		"both have edited":                        {service: "echo s >a", user: "echo 2 >a", want: "a=s d/b=1 data/x=1", says: "web keeps /app/a"},
 		"both have edited an ignored file":        {service: "echo s >data/x", user: "echo 2 >data/x", want: "a=1 d/b=1 data/x=s", says: "web keeps /app/data/x"},
@@ -178,7 +185,8 @@ func TestSend(t *testing.T) {
 		"their link leads nowhere":                {service: "rm -r d; ln -s data d", user: "echo 2 | tee d/x", want: "a=1 d=->data data/x=1", says: "cannot send ./src/d/x"},
 		"a fetched file is the user's":            {prepare: func(d *desk) { d.service("echo s >n"); d.user("echo s >n"); d.send(edits.Request{}) }, user: "echo 2 >n", want: "a=1 d/b=1 data/x=1 n=2"},
 		"git has their content":                   {service: "echo s >a", user: "echo s >a; commit; echo 2 >a", want: "a=2 d/b=1 data/x=1"},
-		"git cannot restore a deletion":           {prepare: func(d *desk) { d.user("echo 1 >n"); d.send(edits.Request{}) }, user: "rm n", want: "a=1 d/b=1 data/x=1 n=1", says: "git cannot restore"},
+		"a draft is deleted":                      {prepare: func(d *desk) { d.user("echo 1 >n"); d.send(edits.Request{}) }, user: "rm n", want: "a=1 d/b=1 data/x=1"},
+		"git cannot restore a directory":          {prepare: func(d *desk) { d.user("mkdir e; echo 1 >e/n"); d.send(edits.Request{}) }, user: "rm -r e", want: "a=1 d/b=1 data/x=1 e/n=1", says: "git cannot restore"},
 		"it was committed on another branch":      {start: repository + "; echo 1 >n", user: "git checkout -qb b; echo 2 >n; commit; git checkout -q -", want: "a=1 d/b=1 data/x=1"},
 		"their file is on another branch":         {service: "echo s >n", user: "git checkout -qb b; echo s >n; commit; git checkout -q -", want: "a=1 d/b=1 data/x=1 n=s", says: "web has written ./src/n"},
 		"an unmounted disk":                       {user: "rm -rf * .git*", request: all, want: "a=1 d/b=1 data/x=1", says: "./src is empty"},
@@ -213,11 +221,42 @@ func TestSend(t *testing.T) {
 			d.user(c.user)
 			result := d.send(c.request)
 			said := strings.Join(slices.Concat(result.Warnings, result.Notes), "\n")
-			if got := d.listing(); got != c.want || !strings.Contains(said, c.says) || c.says == "" && said != "" {
+			if got := d.listing(d.volume); got != c.want || !strings.Contains(said, c.says) || c.says == "" && said != "" {
 				t.Errorf("the volume has %q, want %q; it said %q, want %q", got, c.want, said, c.says)
 			}
 			if again := d.send(c.request); (again.Count() > 0) != c.request.DryRun {
 				t.Errorf("the next transfer: %+v", again)
+			}
+		})
+	}
+}
+
+func TestFetch(t *testing.T) {
+	const repository = "mkdir d; echo 1 | tee a d/b .env; printf 'data\\n.env\\n*.log' >.gitignore; git init -q; commit"
+	for name, c := range map[string]struct {
+		start, command, user string
+		began                time.Duration // relative to the command
+		want, says           string
+	}{
+		"new and changed code":       {command: "mkdir -p e/f; echo s | tee a d/n e/f/n .env; chmod +x d/n", want: ".env=s a=s d/b=1 d/n=s* e/f/n=s"},
+		"data and caches":            {command: "mkdir -p data e/data e/__pycache__; echo s | tee data/n x.log x.db e/n e/data/n e/__pycache__/n", want: ".env=1 a=1 d/b=1 e/n=s"},
+		"what was there before":      {command: "echo s | tee a n", began: time.Minute, want: ".env=1 a=1 d/b=1", says: "web has written ./src/a, ./src/n"},
+		"the user has edited it too": {command: "echo s | tee a n", user: "echo 2 | tee a n", want: ".env=1 a=2 d/b=1 n=2", says: "web keeps /app/a"},
+		"a large file":               {command: "truncate -s 33M n", want: ".env=1 a=1 d/b=1", says: "`ciao compose cp web:/app/n ./src/n`"},
+		"links":                      {command: "ln -s /etc n; rm a; ln -s /etc/hostname a", want: ".env=1 a=1 d/b=1", says: "web has written ./src/a, ./src/n"},
+		"git's own files":            {command: "mkdir -p .git/hooks e/.GIT d/.Git.; echo s | tee .git/hooks/x e/.GIT/config d/.Git./config", want: ".env=1 a=1 d/b=1", says: "web has written"},
+		"outside git":                {start: "echo 1 >a", command: "echo s | tee a n x.db", want: "a=1", says: "web has written ./src/a, ./src/n in"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDesk(t, cmp.Or(c.start, repository))
+			d.send(edits.Request{})
+			request := edits.Request{Since: time.Now().Add(c.began)}
+			d.service(c.command)
+			d.user(c.user)
+			result := d.send(request)
+			said := strings.Join(slices.Concat(result.Warnings, result.Notes), "\n")
+			if got := d.listing(d.local); got != c.want || !strings.Contains(said, c.says) || c.says == "" && said != "" {
+				t.Errorf("the user has %q, want %q; it said %q, want %q", got, c.want, said, c.says)
 			}
 		})
 	}

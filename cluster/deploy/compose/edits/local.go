@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -22,13 +23,13 @@ import (
 
 // This file reads the user's side of a comparison.
 
-// IsScratch reports whether a base name belongs to git, or to an editor's own files.
+// IsScratch reports whether a base name belongs to git, to an editor, or to Python's cache.
 func IsScratch(name string) bool {
 	if !strings.ContainsAny(name[:min(len(name), 1)], ".#4") && !strings.ContainsAny(name[max(len(name)-1, 0):], "~_k") {
 		return false // most names, without the cost of the patterns
 	}
 	return slices.ContainsFunc([]string{
-		".git", ".idea", "*~", ".#*", "#*#", "4913", ".*.sw[nopx]", ".*.kate-swp", "*___jb_???___", "*-go-tmp-umask",
+		".git", ".idea", "__pycache__", "*~", ".#*", "#*#", "4913", ".*.sw[nopx]", ".*.kate-swp", "*___jb_???___", "*-go-tmp-umask",
 	}, func(pattern string) bool {
 		matched, _ := path.Match(pattern, name)
 		return matched
@@ -40,8 +41,15 @@ func IsGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
-// walk describes the files below a directory. It follows no symbolic link.
-func (c *comparison) walk(ctx context.Context, directory string) {
+// Bound of a new file or directory that git does not list. Each entry counts as one more block.
+const (
+	maxNewBytes = 1 << 30
+	blockBytes  = 4 << 10
+)
+
+// walk describes the files below a directory. It follows no symbolic link. isNew says that neither
+// git nor the record lists the directory.
+func (c *comparison) walk(ctx context.Context, directory string, isNew bool) {
 	entries, err := c.machine.ReadDir(c.local(directory), -1)
 	if err != nil || ctx.Err() != nil {
 		c.skip(directory, err)
@@ -58,15 +66,53 @@ func (c *comparison) walk(ctx context.Context, directory string) {
 		c.databases.Note(name)
 		known := c.files[name] != nil || c.git.listed[name] != unlisted
 		switch {
-		case c.skipped[name]:
-		case IsScratch(entry.Name()) && c.git.listed[name] != tracked, c.Scope == Tracked && c.noGit == nil && !known:
+		case c.skipped[name], isNew && c.isHuge():
+		case IsScratch(entry.Name()) && c.git.listed[name] != tracked:
 			c.skipped[name] = true
 		case !known && len(c.files) >= foldersync.MaxFiles:
 			c.skip(name, fmt.Errorf("the folder has more than %d files", foldersync.MaxFiles))
-		case c.describe(name).isDirectory():
-			c.walk(ctx, name)
+		case !known && !isNew:
+			c.walkNew(ctx, name)
+		default:
+			c.visit(ctx, c.describe(name), !known)
 		}
 	}
+}
+
+func (c *comparison) visit(ctx context.Context, f *file, isNew bool) {
+	if isNew && f.local != nil {
+		c.newBytes += f.local.Size + blockBytes
+	}
+	if f.isDirectory() {
+		c.walk(ctx, f.Path, isNew)
+	}
+}
+
+func (c *comparison) isHuge() bool { return c.Scope == Tracked && c.newBytes > maxNewBytes }
+
+// walkNew describes a path that neither git nor the record lists, unless a service owns it or it is
+// huge.
+func (c *comparison) walkNew(ctx context.Context, name string) {
+	f, why := c.describe(name), servicesOwn
+	if c.newBytes = 0; !c.isServices(f) {
+		if c.visit(ctx, f, true); !c.isHuge() {
+			return
+		}
+		maps.DeleteFunc(c.files, func(other string, _ *file) bool { return strings.HasPrefix(other, name+"/") })
+		why = huge
+	}
+	delete(c.files, name)
+	c.skipped[name], c.unsent = true, append(c.unsent, unsent{f, why})
+}
+
+// isServices reports whether a service has created and filled a directory that the user has too.
+// Merging two such trees, as from two runs of npm, would leave neither working.
+func (c *comparison) isServices(f *file) bool {
+	if !c.created[f.Path] || !f.isDirectory() || c.predates(f) {
+		return false
+	}
+	_, version := foldersync.Hash(f.Path, foldersync.Directory, "")
+	return !c.sentFromHere().Has(version(), time.Now())
 }
 
 // describe reads the metadata of a path whose parent has been described.
@@ -84,10 +130,10 @@ func (c *comparison) describe(name string) *file {
 
 // skip leaves a path, and everything below it, as it is in the volume.
 func (c *comparison) skip(name string, err error) {
-	if c.skipped[name] = true; err != nil && (c.selects(name) || name == ".") {
-		if inner, ok := errors.AsType[*fs.PathError](err); ok {
-			err = inner.Err
-		}
+	if inner, ok := errors.AsType[*fs.PathError](err); ok {
+		err = inner.Err
+	}
+	if c.skipped[name] = true; err != nil && !IsGone(err) {
 		c.unreadable = append(c.unreadable, foldersync.Refusal{Path: name, Problem: err.Error()})
 	}
 }
@@ -120,9 +166,7 @@ func (c *comparison) hashAll(ctx context.Context) {
 			continue
 		}
 		if err := c.hash(f, buffer); err != nil {
-			if c.skip(f.Path, err); IsGone(err) {
-				c.unreadable = slices.DeleteFunc(c.unreadable, func(r foldersync.Refusal) bool { return r.Path == f.Path })
-			}
+			c.skip(f.Path, err)
 		} else if h.Typeflag == tar.TypeReg && h.ModTime.Before(settled) && h.ChangeTime.Before(settled) {
 			kept[f.Path], added = cachedVersion{Stamp: stamp, Version: f.version}, added+1+int(h.Size>>14)
 		}

@@ -18,7 +18,7 @@ const maxListed = 5
 
 // result adds the changes that were made to those of earlier attempts, and explains the others.
 func (c *comparison) result(earlier Result) Result {
-	r := Result{Written: earlier.Written, Deleted: earlier.Deleted, Provisional: c.provisional}
+	r := Result{Written: earlier.Written, Deleted: earlier.Deleted, Fetched: earlier.Fetched, Provisional: c.provisional}
 	failed := map[string]bool{}
 	for _, refusal := range c.refused {
 		if failed[refusal.Path] = true; refusal.Problem == "" {
@@ -37,21 +37,24 @@ func (c *comparison) result(earlier Result) Result {
 			r.Deleted = append(r.Deleted, change.Path)
 		}
 	}
-	r.Warnings, r.Notes = c.warnings(), c.notes()
+	r.Warnings, r.Notes = c.problems(true), c.notes()
 	return r
 }
 
-func (c *comparison) warnings() (all []string) {
-	for _, problem := range c.unreadable[:min(len(c.unreadable), maxListed)] {
+// problems explains the edits that could not be sent: those that matter, or the others.
+func (c *comparison) problems(matter bool) (all []string) {
+	unreadable := slices.DeleteFunc(slices.Clone(c.unreadable), func(r foldersync.Refusal) bool { return matter != (c.matters(r.Path) || r.Path == ".") })
+	for _, problem := range unreadable[:min(len(unreadable), maxListed)] {
 		all = append(all, fmt.Sprintf("cannot send %s: %s", c.Shown(problem.Path), problem.Problem))
 	}
-	if more := len(c.unreadable) - maxListed; more > 0 {
+	if more := len(unreadable) - maxListed; more > 0 {
 		all = append(all, fmt.Sprintf("cannot send %d more files of %s", more, c.Shown(".")))
 	}
-	for _, f := range c.conflicts[:min(len(c.conflicts), 2*maxListed)] {
+	conflicts := slices.DeleteFunc(slices.Clone(c.conflicts), func(f *file) bool { return matter != (c.matters(f.Path) || f.local == nil) })
+	for _, f := range conflicts[:min(len(conflicts), 2*maxListed)] {
 		all = append(all, c.explainConflict(f))
 	}
-	if more := len(c.conflicts) - 2*maxListed; more > 0 {
+	if more := len(conflicts) - 2*maxListed; more > 0 {
 		all = append(all, fmt.Sprintf("volume %s keeps %d more such files", c.Volume, more))
 	}
 	return all
@@ -79,11 +82,7 @@ func (c *comparison) notes() (all []string) {
 		service, _ := c.Target(database)
 		all = append(all, DatabaseNote(c.Shown(database), service))
 	}
-	for _, f := range c.diverged[:min(len(c.diverged), maxListed)] {
-		all = append(all, c.explainConflict(f))
-	}
-	all = c.unlessRepeated(slices.Concat(all, c.noteTheirs(), c.noteLeftOver()))
-	return append(all, c.noteWithheld()...)
+	return c.unlessRepeated(slices.Concat(all, c.problems(false), c.noteUnsent(), c.noteTheirs(), c.noteLeftOver()))
 }
 
 // DatabaseNote says that the edits of a database are not sent.
@@ -91,15 +90,23 @@ func DatabaseNote(shown, service string) string {
 	return shown + " looks like a database, so " + service + " keeps its own; to overwrite that, stop the service and use `ciao compose cp`"
 }
 
-// unlessRepeated drops the notes that the last command has printed, because they need no action.
+// unlessRepeated drops the notes that the last command has printed, unless the user has edited a
+// path again that cannot be sent.
 func (c *comparison) unlessRepeated(notes []string) []string {
 	if c.Scope == Named || c.Shareable {
 		return notes
 	}
 	key := fmt.Sprintf("noted/%.16x", sha256.Sum256([]byte(c.volume.ID)))
 	last, now := string(c.machine.Recall(key)), ""
+	var edited []byte
+	for _, f := range c.conflicts {
+		edited = append(edited, f.version[:]...)
+	}
+	for _, f := range c.unsent {
+		edited = fmt.Append(edited, f.local.ModTime.UnixNano())
+	}
 	notes = slices.DeleteFunc(notes, func(text string) bool {
-		sum := fmt.Sprintf("%.8x\n", sha256.Sum256([]byte(text)))
+		sum := fmt.Sprintf("%.8x\n", sha256.Sum256(append([]byte(text), edited...)))
 		now += sum
 		return strings.Contains(last, sum) && !c.DryRun
 	})
@@ -119,14 +126,9 @@ func (c *comparison) noteTheirs() (notes []string) {
 			deleted = append(deleted, f)
 		}
 	}
-	for _, f := range c.strangers {
-		removed := slices.ContainsFunc(c.removals, func(change foldersync.Change) bool { return change.Path == f.Path })
-		inCode := c.git.listed[path.Dir(f.Path)] == tracked && !c.emptied && !c.ignored[f.Path] && c.databases.Of(f.Path, true) == ""
-		if (inCode || c.Shareable) && f.Kind != foldersync.Special && !removed && !isBelow(f.Path, c.skipped) && !hasScratch(f.Path) {
-			written = append(written, f)
-		}
-	}
+	written = append(written, c.newInVolume(func(f *file) bool { return c.Shareable || c.isAmongCode(f) && !c.ignored[f.Path] })...)
 	slices.SortFunc(written, func(a, b *file) int { return cmp.Compare(a.Path, b.Path) })
+	written = slices.Compact(written)
 	if len(written) > 0 {
 		service, _ := c.Target(written[0].Path)
 		notes = append(notes, fmt.Sprintf("%s has written %s in its volume, but not on this machine; to fetch %s, run `%s`", service, c.some(written),
@@ -151,23 +153,31 @@ func (c *comparison) noteLeftOver() []string {
 		service, c.some(c.leftOver), them(c.leftOver), c.deleteCommand(c.leftOver[:min(len(c.leftOver), maxListed)]))}
 }
 
-func (c *comparison) noteWithheld() []string {
-	if len(c.withheld) == 0 {
-		return nil
+// unsent is a new path of the user's that is left out as a whole.
+type unsent struct {
+	*file
+	why obstacle
+}
+
+type obstacle int
+
+const (
+	servicesOwn obstacle = iota
+	huge
+)
+
+func (c *comparison) noteUnsent() (notes []string) {
+	for _, f := range c.unsent[:min(len(c.unsent), maxListed)] {
+		service, target := c.Target(f.Path)
+		if f.why == huge {
+			notes = append(notes, fmt.Sprintf("%s is not sent to %s, because it has more than %d GiB or too many files; `ciao compose watch` sends it",
+				c.Shown(f.Path), service, maxNewBytes>>30))
+			continue
+		}
+		notes = append(notes, fmt.Sprintf("%s is not sent, because %s has created its own; to delete that and use yours, run `ciao compose exec %[2]s rm -r %s`",
+			c.Shown(f.Path), service, supply.Quoted(target)))
 	}
-	why, remedy := "git ignores them", ""
-	if c.noGit != nil {
-		why = strings.Replace(c.noGit.Error(), "it is", c.Shown(".")+" is", 1)
-	}
-	hasParent := func(f *file) bool {
-		parent := c.files[path.Dir(f.Path)]
-		return parent == nil || parent.Kind == foldersync.Directory
-	}
-	if len(c.withheld) <= maxListed && !slices.ContainsFunc(c.withheld, func(f *file) bool { return !hasParent(f) }) {
-		remedy = ", or `" + each(c.withheld, c.sendCommand) + "`"
-	}
-	service, _ := c.Target(c.withheld[0].Path)
-	return []string{fmt.Sprintf("your edits of %s have not reached %s, because %s; to send them, run `ciao compose watch`%s", c.some(c.withheld), service, why, remedy)}
+	return notes
 }
 
 // some names the first of some files.

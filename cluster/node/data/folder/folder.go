@@ -41,6 +41,7 @@ func Serve(ctx context.Context, directory string, mounted []string, request fold
 	for _, name := range request.Examine {
 		response.Files = append(response.Files, v.examine(ctx, name))
 	}
+	response.Fetched = v.fetch(ctx, request)
 	if len(request.Changes) > 0 {
 		response.Refused, err = v.apply(ctx, request.Changes, content)
 	} else if v.changed {
@@ -53,7 +54,7 @@ func Serve(ctx context.Context, directory string, mounted []string, request fold
 }
 
 func check(request foldersync.Request) error {
-	names := slices.Clone(request.Examine)
+	names := slices.Concat(request.Examine, request.Fetch)
 	for _, c := range request.Changes {
 		known := c.Action >= foldersync.Record && c.Action <= foldersync.Remove
 		written := c.Kind == foldersync.Regular || c.Kind == foldersync.Directory || c.Kind == foldersync.Link
@@ -91,11 +92,19 @@ func (v *volume) list(ctx context.Context) (files []foldersync.File) {
 				break
 			}
 			if name := path.Join(directory, child.Name()); v.entries[name] == nil && !v.mounted[name] && child.Name() != temporary {
-				files, found = append(files, foldersync.File{Path: name, Kind: kindOfMode(child.Type()), Has: foldersync.Unread}), found+1
+				f := foldersync.File{Path: name, Kind: kindOfMode(child.Type()), Has: foldersync.Unread, Empty: child.IsDir() && v.isEmpty(name)}
+				files, found = append(files, f), found+1
 			}
 		}
 	}
 	return files
+}
+
+func (v *volume) isEmpty(directory string) bool {
+	for range v.children(directory) {
+		return false
+	}
+	return true
 }
 
 func kindOfMode(mode fs.FileMode) foldersync.Kind {
