@@ -26,12 +26,14 @@ type difference string
 const (
 	exitCodes        difference = "exit codes"
 	failedServices   difference = "a service fails"
-	completedTasks   difference = "a service has completed"
+	failedDependency difference = "a dependency fails"
 	dependents       difference = "a dependency is replaced"
 	emptyVolumes     difference = "a new volume at a new path"
 	sharedVolumes    difference = "a volume gets a second user"
 	readOnlyMounts   difference = "read-only mounts"
 	writableFolders  difference = "writable folders"
+	deletedFiles     difference = "you delete a file that git cannot restore"
+	ownDirectories   difference = "a service has created an ignored directory"
 	emptyFolders     difference = "a writable folder is absent, or empty like a new one of root"
 	smallFiles       difference = "small files"
 	changedMounts    difference = "a mount is moved or removed"
@@ -43,9 +45,9 @@ const (
 )
 
 var differences = []difference{
-	exitCodes, failedServices, completedTasks, dependents, emptyVolumes, sharedVolumes,
-	readOnlyMounts, writableFolders, emptyFolders, smallFiles, changedMounts, anonymousVolumes,
-	movedTags, imageVolumes, orphans, secretFiles,
+	exitCodes, failedServices, failedDependency, dependents, emptyVolumes, sharedVolumes,
+	readOnlyMounts, writableFolders, deletedFiles, ownDirectories, emptyFolders, smallFiles,
+	changedMounts, anonymousVolumes, movedTags, imageVolumes, orphans, secretFiles,
 }
 
 func TestManualListsTheDifferences(t *testing.T) {
@@ -80,8 +82,10 @@ func TestDockerCompose(t *testing.T) {
 		t.Run("script", func(t *testing.T) {
 			r := m.newTrial(t, "script", newProject(nil))
 			script(r)
+			s := m.newShop(t, "shop", false)
+			s.script()
 			for _, d := range differences {
-				if !r.met[d] {
+				if !r.met[d] && !s.met[d] {
 					t.Errorf("the script has not met the difference %q; if it is gone, remove it from %s", d, manual)
 				}
 			}
@@ -108,7 +112,8 @@ func setting(t *testing.T, name string, standard int) int {
 
 // facts are what one side shows after a step. The keys are "exit", "stdout" and "stderr" for the
 // command; "web-1 runs", "web-1 started" and "web-1 RELEASE" for a container; and "web-1 PATH
-// content", "owner", "mode" and "access" for its files.
+// content", "owner", "mode" and "access" for its files. The user's own files are those of a
+// container named "checkout".
 type facts map[string]string
 
 // excuse allows the facts whose keys match a pattern to differ.
@@ -123,6 +128,7 @@ type trial struct {
 	*machine
 	project      *project
 	docker, ciao *side
+	dependencies map[string]string // of each container that has one
 
 	lasting map[excuse]bool // until they are deleted
 	once    []excuse        // for the next step
@@ -130,9 +136,21 @@ type trial struct {
 	history []string
 }
 
-func (m *machine) newTrial(t *testing.T, name string, p *project) *trial {
-	r := &trial{T: t, machine: m, project: p, lasting: map[excuse]bool{}, met: map[difference]bool{}}
+func (m *machine) emptyTrial(t *testing.T, name string) *trial {
+	r := &trial{T: t, machine: m, lasting: map[excuse]bool{}, met: map[difference]bool{}}
 	r.docker, r.ciao = m.dockerSide(t, name), m.ciaoSide(t, name)
+	t.Cleanup(func() {
+		var running sync.WaitGroup
+		running.Go(func() { r.docker.run("", "down", "-v", "--remove-orphans") })
+		r.ciao.run("", "down", "-v", "--remove-orphans", "--folder-volumes", "--purge", "--rmi", "local")
+		running.Wait()
+	})
+	return r
+}
+
+func (m *machine) newTrial(t *testing.T, name string, p *project) *trial {
+	r := m.emptyTrial(t, name)
+	r.project, r.dependencies = p, map[string]string{"app-1": "db-1", "web-1": "app-1"}
 	r.lasting[excuse{secretFiles, ` /run/secrets\S* (owner|mode|access)$`}] = true
 	r.lasting[excuse{emptyVolumes, `^app-1 /m/logs owner$`}] = true
 	for _, e := range p.excuses() {
@@ -141,11 +159,6 @@ func (m *machine) newTrial(t *testing.T, name string, p *project) *trial {
 	r.onBoth(func(s *side) {
 		r.project.create(t, s.directory)
 		m.push(t, s, r.project.tag)
-	})
-	t.Cleanup(func() {
-		for _, s := range []*side{r.docker, r.ciao} {
-			s.run("", "down", "-v", "--remove-orphans")
-		}
 	})
 	return r
 }
@@ -194,9 +207,8 @@ func (r *trial) compare(step string, docker, ciao result) {
 	if r.once = nil; docker.failed() && ciao.failed() {
 		excuses = append(excuses, excuse{exitCodes, "^exit$"})
 	}
-	for dependent, dependency := range map[string]string{"app-1": "db-1", "web-1": "app-1"} {
-		if theirs[dependent+" started"] == "true" && theirs[dependency+" started"] == "true" &&
-			!strings.HasPrefix(step, "restart") && !strings.Contains(step, "--force-recreate") {
+	for dependent, dependency := range r.dependencies {
+		if theirs[dependent+" started"] == "true" && r.docker.created[dependency] {
 			excuses = append(excuses, excuse{dependents, "^" + dependent + " started$"})
 		}
 	}

@@ -97,8 +97,12 @@ type side struct {
 	repository string // of its images; the sides share an engine, so each needs its own tags
 	variables  []string
 	// name returns SERVICE-NUMBER for a container of this side, and otherwise nothing.
-	name   func(container.InspectResponse) string
+	name   func(container.Summary) string
 	starts map[string]string // when each container had started at the last observation
+	// ids are those of the last observation, and created tells which of them were new.
+	ids      map[string]string
+	created  map[string]bool
+	checkout bool // its directory is compared too
 }
 
 func (m *machine) newSide(t *testing.T, project, repository string, command ...string) *side {
@@ -114,9 +118,9 @@ func (m *machine) newSide(t *testing.T, project, repository string, command ...s
 func (m *machine) dockerSide(t *testing.T, project string) *side {
 	s := m.newSide(t, project, "docker", "docker-compose")
 	write(t, s.directory, "compose.override.yaml", "networks: {default: {external: true, name: "+lastingNetwork+"}}\n", 0o644, 0)
-	s.name = func(c container.InspectResponse) string {
+	s.name = func(c container.Summary) string {
 		const prefix = "com.docker.compose."
-		if labels := c.Config.Labels; labels[prefix+"project"] == project {
+		if labels := c.Labels; labels[prefix+"project"] == project {
 			return containerName(labels[prefix+"service"], labels[prefix+"container-number"], labels[prefix+"oneoff"] == "True")
 		}
 		return ""
@@ -126,9 +130,9 @@ func (m *machine) dockerSide(t *testing.T, project string) *side {
 
 func (m *machine) ciaoSide(t *testing.T, project string) *side {
 	s := m.newSide(t, project, "ciao", append(m.ciao(), "compose")...)
-	s.name = func(c container.InspectResponse) string {
-		name, own := strings.CutPrefix(c.Config.Hostname, project+"-")
-		if !own || c.Config.Labels["ciao"] == "" {
+	s.name = func(c container.Summary) string {
+		name, own := strings.CutPrefix(c.Labels["ciao.instance-name"], project+"-")
+		if !own {
 			return ""
 		}
 		service, number, _ := strings.Cut(name, "-")
@@ -214,16 +218,14 @@ func (m *machine) observe(t *testing.T, s *side, last result) facts {
 	if last.task {
 		f["stdout"] = last.output
 	}
-	running, err := m.engine.ContainerList(t.Context(), container.ListOptions{})
-	require.NoError(t, err)
-	starts := map[string]string{}
-	for _, listed := range running {
-		c, err := m.engine.ContainerInspect(t.Context(), listed.ID)
-		require.NoError(t, err)
-		name := s.name(c)
-		if name == "" {
+	starts, ids := map[string]string{}, map[string]string{}
+	s.created = map[string]bool{}
+	for name, listed := range m.containers(t, s) {
+		if ids[name], s.created[name] = listed.ID, listed.ID != s.ids[name]; listed.State != container.StateRunning {
 			continue
 		}
+		c, err := m.engine.ContainerInspect(t.Context(), listed.ID)
+		require.NoError(t, err)
 		starts[name] = c.State.StartedAt
 		f[name+" runs"], f[name+" started"] = "yes", fmt.Sprint(starts[name] != s.starts[name])
 		for _, variable := range c.Config.Env {
@@ -235,8 +237,23 @@ func (m *machine) observe(t *testing.T, s *side, last result) facts {
 			require.NoError(t, f.addFiles(name, fmt.Sprintf("/proc/%d/root", c.State.Pid), directory))
 		}
 	}
-	s.starts = starts
+	if s.starts, s.ids = starts, ids; s.checkout {
+		require.NoError(t, f.addFiles("checkout", s.directory, "/"))
+	}
 	return f
+}
+
+// containers returns the containers of a side by name, and prefers those that run.
+func (m *machine) containers(t *testing.T, s *side) map[string]container.Summary {
+	all, err := m.engine.ContainerList(t.Context(), container.ListOptions{All: true})
+	require.NoError(t, err)
+	own := map[string]container.Summary{}
+	for _, c := range all {
+		if name := s.name(c); name != "" && own[name].State != container.StateRunning {
+			own[name] = c
+		}
+	}
+	return own
 }
 
 // addFiles describes a directory of a container, if it exists, with everything below it.
@@ -246,6 +263,12 @@ func (f facts) addFiles(container, root, directory string) error {
 			return nil
 		} else if err != nil {
 			return err
+		}
+		switch info.Name() {
+		case ".git":
+			return fs.SkipDir
+		case "compose.override.yaml": // only Docker Compose has it
+			return nil
 		}
 		key, owner := container+" "+strings.TrimPrefix(path, root), info.Sys().(*syscall.Stat_t)
 		f[key+" owner"], f[key+" mode"] = fmt.Sprintf("%d:%d", owner.Uid, owner.Gid), info.Mode().String()

@@ -67,7 +67,6 @@ func script(r *trial) {
 	r.editFile("give it a task", func(p *project) { p.Task = "echo once >> /m/queue/runs" })
 	r.once = []excuse{resharing}
 	r.await("up", "-d", "task", "worker")
-	r.lasting[excuse{completedTasks, `^worker-1 /m/queue/runs content$`}] = true
 	r.await("up", "-d", "task")
 	r.editFile("make it fail", func(p *project) { p.Task = "exit 1" })
 	r.once = []excuse{{failedServices, `^exit$`}}
