@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -49,7 +50,7 @@ A key with the role metrics can only read the controllers' /metrics; an operator
 			if s.output.Format != "table" || s.output.Template != "" {
 				return terminal.Show(streams.Out, s.output, key, nil)
 			}
-			tell(streams.Err, "API key %s has the role %s until %s. Store it now: it is not shown again.", key.Name, key.Role, terminal.Text(key.Expires))
+			display.Tell(streams.Err, "API key %s has the role %s until %s. Store it now: it is not shown again.", key.Name, key.Role, terminal.Text(key.Expires))
 			_, err = fmt.Fprintln(streams.Out, key.Key)
 			return err
 		}),

@@ -9,12 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
-	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -62,21 +63,20 @@ It also reads workload files of Intel's ciao and the specs.json of valsov/orches
 			if len(names) == 0 || slices.Contains(names, "") {
 				return terminal.Usage("name a file: -f FILE, or -f - for standard input")
 			}
-			if isCompose, err := interruptible(run.Context, func() (bool, error) { return peekCompose(names[0], &run.App.Reader) }); err != nil {
+			if isCompose, err := terminal.Interruptible(run.Context, func() (bool, error) { return peekCompose(names[0], &run.App.Reader) }); err != nil {
 				return err
 			} else if isCompose {
-				m := &composer{session: s, flags: compose.Options{Files: unique(names)}}
-				return m.runUp(run, nil, upOptions{UpOptions: project.UpOptions{
+				return s.compose().Up(run, unique(names), project.UpOptions{
 					Strict:        options.wait.wait,
 					DryRun:        options.dry,
 					RemoveOrphans: options.prune,
 					Force:         options.force,
 					TakeOver:      options.takeOver,
 					Timeout:       options.wait.timeout,
-				}})
+				})
 			}
-			files, err := interruptible(run.Context, func() (*config.Files, error) {
-				files := &config.Files{Notify: notes(run.App.ErrWriter)}
+			files, err := terminal.Interruptible(run.Context, func() (*config.Files, error) {
+				files := &config.Files{Notify: terminal.Notes(run.App.ErrWriter)}
 				return files, readFiles(files, unique(names), run.App.Reader)
 			})
 			if err != nil {
@@ -86,7 +86,7 @@ It also reads workload files of Intel's ciao and the specs.json of valsov/orches
 				return terminal.Usage("--prune needs a manifest with a name, which tells its services and jobs from others; add `name: NAME` at the top")
 			}
 			if options.dry && files.Foreign() && s.output.Format != "table" {
-				return printManifest(run.App.Writer, s.output.Format, files.Manifest)
+				return display.Manifest(run.App.Writer, s.output.Format, files.Manifest)
 			}
 			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 				return s.applyManifest(ctx, c, files, options, streams)
@@ -97,7 +97,7 @@ It also reads workload files of Intel's ciao and the specs.json of valsov/orches
 
 // applyManifest runs every check before it changes anything.
 func (s *session) applyManifest(ctx context.Context, c *client.Client, files *config.Files, options applyOptions, streams terminal.Streams) error {
-	tenant, err := actingTenant(ctx, c, nil) // an operator must not compare with other tenants
+	tenant, err := nouns.ActingTenant(ctx, c) // an operator must not compare with other tenants
 	if err != nil {
 		return err
 	}
@@ -112,16 +112,16 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, files *co
 // reportApplied prints the results of a plan, and waits if that was asked for.
 func (s *session) reportApplied(ctx context.Context, c *client.Client, p *deploy.Plan, options applyOptions, streams terminal.Streams) error {
 	if options.dry {
-		return printPlan(streams.Out, p, s.output, true)
+		return display.Plan(streams.Out, p, s.output, true)
 	}
 	if p.InstancesOnly() {
 		if err := awaitInstances(ctx, c, p, options.wait, streams); err != nil {
 			return err
 		}
-		return printPlan(streams.Out, p, s.output, false)
+		return display.Plan(streams.Out, p, s.output, false)
 	}
 	// An update can take long and can fail, so the results come first.
-	if err := printPlan(streams.Out, p, s.output, false); err != nil {
+	if err := display.Plan(streams.Out, p, s.output, false); err != nil {
 		return err
 	}
 	if _, err := options.wait.until(ctx, c, streams.Err, p.Goals()); err != nil {
@@ -142,7 +142,7 @@ func planOptions(ctx context.Context, c *client.Client, o applyOptions, log io.W
 		Prune:    o.prune,
 		Force:    o.force,
 		TakeOver: o.takeOver,
-		Observer: printEvents(log),
+		Observer: display.Events(log),
 		Hint:     func(workload string, err error) error { return workloads.hint(ctx, c, workload, err) },
 	}
 }

@@ -9,8 +9,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -74,7 +76,7 @@ func (s *session) backup() *cli.Command {
 				if problem = also(problem, err); wait.wait && !verify {
 					warnings, _ := c.RunWarnings(ctx, started[n]) // `show backup` has them, too
 					for _, warning := range warnings {
-						tell(streams.Err, "warning: %s", terminal.Printable(warning))
+						display.Tell(streams.Err, "warning: %s", terminal.Printable(warning))
 					}
 				}
 			}
@@ -88,8 +90,8 @@ func (s *session) backup() *cli.Command {
 
 // showRepositoryProgress updates a progress line on the terminal until stop is called.
 func showRepositoryProgress(ctx context.Context, c *client.Client, r api.Repository, streams terminal.Streams) (stop func()) {
-	line := newProgress(streams.Err)
-	if !line.due() {
+	line := display.NewProgress(streams.Err)
+	if !line.Due() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -97,10 +99,10 @@ func showRepositoryProgress(ctx context.Context, c *client.Client, r api.Reposit
 	go func() {
 		defer close(done)
 		c.FollowProgress(ctx, r, func(r api.Repository, active []api.Backup) {
-			line.draw("%.79s", terminal.Printable(r.Name+": "+nouns.RepositoryProgress(r, active)))
+			line.Draw("%.79s", terminal.Printable(r.Name+": "+nouns.RepositoryProgress(r, active)))
 		})
 	}()
-	return func() { cancel(); <-done; line.end() }
+	return func() { cancel(); <-done; line.End() }
 }
 
 // showBackup adds the commands that read a backup without ciao.
@@ -114,7 +116,7 @@ func (s *session) showBackup() *cli.Command {
 		problem = also(problem, terminal.ShowAll(streams.Out, s.output, all, detailsOf(nouns.Backups)))
 		for _, b := range all {
 			if commands := nouns.ResticCommands(b); len(commands) > 0 && s.output.Template == "" && s.output.Format == "table" {
-				fmt.Fprintf(streams.Out, "\nTo read %s without ciao:\n  %s\n", b.Name, strings.Join(namesOf(commands, terminal.Printable), "\n  "))
+				fmt.Fprintf(streams.Out, "\nTo read %s without ciao:\n  %s\n", b.Name, strings.Join(lists.Map(commands, terminal.Printable), "\n  "))
 			}
 		}
 		return problem

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/loginfile"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -56,7 +57,7 @@ With --user it has the roles that the user has at the time of each request.`,
 					return made, terminal.Usage("specify --tenant NAME, or --operator, or --user NAME")
 				}
 			} else if s.config.Tenant != "" {
-				tell(streams.Err, "warning: --tenant is ignored: an operator can act for all tenants")
+				display.Tell(streams.Err, "warning: --tenant is ignored: an operator can act for all tenants")
 			}
 			if file == "" && strings.ContainsAny(args[0], "/"+string(os.PathSeparator)) {
 				return made, terminal.Usage("%q cannot be a file name; choose one with --file", args[0])
@@ -64,7 +65,7 @@ With --user it has the roles that the user has at the time of each request.`,
 			c = c.ForTenant("")
 			made, err = loginfile.Create(ctx, c, request, cmp.Or(file, args[0]+".pem"), address)
 			if err == nil && address == "" && host.LocalOnly(made.Controller) {
-				tell(streams.Err, "note: %s is reachable only from this machine; for a user elsewhere, use --address", made.Controller)
+				display.Tell(streams.Err, "note: %s is reachable only from this machine; for a user elsewhere, use --address", made.Controller)
 			}
 			return made, tenants.hint(ctx, c, strings.Join(request.Tenants, ""), err)
 		}),

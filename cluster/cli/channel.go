@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
@@ -104,7 +105,7 @@ the whole cluster.`,
 		Flags: channelFlags("read the URL from this `FILE`"),
 		BashComplete: func(run *cli.Context) {
 			if run.NArg() == 1 {
-				terminal.Words(namesOf(cluster.ChannelTypes(), func(t cluster.ChannelType) string { return string(t) })...)(run)
+				terminal.Words(lists.Map(cluster.ChannelTypes(), func(t cluster.ChannelType) string { return string(t) })...)(run)
 			}
 		},
 		Action: func(run *cli.Context) error {

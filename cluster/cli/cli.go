@@ -12,20 +12,20 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"io"
-	"io/fs"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/intel"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -38,42 +38,7 @@ func Main(ctx context.Context, version string, local host.Commands, args []strin
 		return s, s.app(version), s.hints()
 	}).execute(ctx, args, streams)
 	terminal.Report(streams.Err, "ciao", err)
-	return terminal.ExitCode(err, exitCode)
-}
-
-// exitCodes by class, in the order in which they are looked for: an error may be of several, the
-// first one counts. docs/use/cli.md explains them.
-var exitCodes = []struct {
-	err  error
-	code int
-}{
-	{context.Canceled, 130},
-	{cluster.ErrOverQuota, 6},
-	{cluster.ErrPermission, 5},
-	{cluster.ErrNotFound, 3},
-	{cluster.ErrExists, 4},
-	{cluster.ErrTooLarge, terminal.ExitUsage},
-	{cluster.ErrInvalid, terminal.ExitUsage},
-	{cluster.ErrNoCapacity, 7},
-	{cluster.ErrConflict, 4},
-	{cluster.ErrTimeout, 9},
-	{context.DeadlineExceeded, 9},
-	{cluster.ErrUnavailable, 8},
-	{fs.ErrNotExist, 3},
-	{fs.ErrPermission, 5},
-}
-
-// exitCode is this border's one translation of an error.
-func exitCode(err error) int {
-	if ended, ok := errors.AsType[commandEnded](err); ok {
-		return int(ended)
-	}
-	for _, class := range exitCodes {
-		if errors.Is(err, class.err) {
-			return class.code
-		}
-	}
-	return 1
+	return exit.Code(err)
 }
 
 // session is what every command that talks to a cluster has: whom to ask, as whom, and how to
@@ -116,7 +81,7 @@ func (s *session) app(version string) *cli.App {
 			&cli.BoolFlag{Name: "admin", Destination: &s.config.Admin, Usage: "be an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
 		},
 		Commands: slices.Concat(
-			[]*cli.Command{s.compose()},
+			[]*cli.Command{s.compose().Command()},
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
 			together("List and show resources; explain placement; print project files", s.list(), s.show(), s.explain(), s.source()),
 			together("Create, change and delete instances, volumes, …; undo deletions", s.create(), s.update(), s.delete(), s.undelete()),
@@ -152,7 +117,7 @@ const (
 )
 
 // action is a command's work once it is connected.
-type action func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error
+type action = func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error
 
 // as makes the action of a command from ours.
 func (s *session) as(operator bool, do action) cli.ActionFunc {
@@ -168,7 +133,7 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 		defer c.Close()
 		ctx, args := run.Context, run.Args().Slice()
 		if s.rename != nil {
-			args = namesOf(args, s.rename)
+			args = lists.Map(args, s.rename)
 		}
 		s.names = &directory{nouns.Directory{Client: c}}
 		s.output.Rewrite = func(titles []string, rows [][]string) { s.names.Table(ctx, titles, rows) }
@@ -181,10 +146,10 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 			err = s.suggestAdmin(err)
 		}
 		if at := expires.Load(); at != nil {
-			tell(terminal.StreamsOf(run).Err, "warning: your API key or login expires on %s; replace it before then", at.Local().Format("2006-01-02 15:04 MST"))
+			display.Tell(terminal.StreamsOf(run).Err, "warning: your API key or login expires on %s; replace it before then", at.Local().Format("2006-01-02 15:04 MST"))
 		}
 		for _, line := range undos.Sentences(s.commandLine()) {
-			tell(terminal.StreamsOf(run).Err, "%s", line)
+			display.Tell(terminal.StreamsOf(run).Err, "%s", line)
 		}
 		return s.names.error(ctx, err, slices.Concat(args, []string{run.String("id")}))
 	}
@@ -192,10 +157,6 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 
 func (s *session) user(do action) cli.ActionFunc     { return s.as(false, do) }
 func (s *session) operator(do action) cli.ActionFunc { return s.as(true, do) }
-
-func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error) {
-	return terminal.Interruptible(ctx, read)
-}
 
 // work is what a command does for its result.
 type work[T any] func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (T, error)

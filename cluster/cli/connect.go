@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/hint"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -43,7 +44,7 @@ func (s *session) warnOfEmptyKey(w io.Writer) {
 	var problem string
 	config, err := s.lookUp(operator, func(found string) { problem = found })
 	if err == nil && problem != "" && config.HasCertificate() {
-		tell(w, "warning: %s, so the login of %s is used instead; give it a value, or unset it", problem, cmp.Or(config.Origin, "another variable"))
+		display.Tell(w, "warning: %s, so the login of %s is used instead; give it a value, or unset it", problem, cmp.Or(config.Origin, "another variable"))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/redact"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -123,7 +124,7 @@ func (s *session) listContexts(run *cli.Context, contexts client.Contexts) error
 		one := savedContext{Name: name, Current: name == inUse.Context, File: contexts.File(name)}
 		if login, err := contexts.Load(name); err != nil {
 			one.Problem = err.Error()
-			tell(run.App.ErrWriter, "warning: %s", one.Problem)
+			display.Tell(run.App.ErrWriter, "warning: %s", one.Problem)
 		} else {
 			one.Controller, one.Role = redact.Text(login.Controller), roleOf(login)
 			one.Tenant, one.TenantName = login.Tenant, login.TenantName
@@ -152,7 +153,7 @@ func (s *session) useContext(run *cli.Context, contexts client.Contexts) error {
 	if err := contexts.Use(run.Context, name); err != nil {
 		return err
 	}
-	tell(run.App.ErrWriter, "Context %q is now the current one.", name)
+	display.Tell(run.App.ErrWriter, "Context %q is now the current one.", name)
 	s.switchTo(run.App.ErrWriter, name)
 	return nil
 }
@@ -172,7 +173,7 @@ func deleteContexts(run *cli.Context, contexts client.Contexts, names ...string)
 		return err
 	}
 	for _, name := range names {
-		tell(run.App.ErrWriter, "Context %q was deleted.", name)
+		display.Tell(run.App.ErrWriter, "Context %q was deleted.", name)
 	}
 	return nil
 }
@@ -181,12 +182,12 @@ func deleteContexts(run *cli.Context, contexts client.Contexts, names ...string)
 func (s *session) warnOfVariables(w io.Writer, current string) {
 	for _, variable := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvClientCertText, client.EnvAdminCertText, client.EnvAPIKey, client.EnvContext} {
 		if value := s.host.Getenv(variable); value != "" && (variable != client.EnvContext || value != current) {
-			tell(w, "warning: %s is set and overrides the current context; unset the CIAO_ variables, or use --context %s", variable, current)
+			display.Tell(w, "warning: %s is set and overrides the current context; unset the CIAO_ variables, or use --context %s", variable, current)
 			return
 		}
 	}
 	if tenant := s.host.Getenv(client.EnvTenant); tenant != "" {
-		tell(w, "warning: %s is set, so commands act for tenant %q; unset it to use the context's", client.EnvTenant, redact.Text(tenant))
+		display.Tell(w, "warning: %s is set, so commands act for tenant %q; unset it to use the context's", client.EnvTenant, redact.Text(tenant))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -89,7 +90,7 @@ func (s *session) changeOfRole(verb string, node *cli.Command,
 		defer cancel()
 		say := func(lines ...string) {
 			for _, line := range lines {
-				tell(streams.Err, "%s", line)
+				display.Tell(streams.Err, "%s", line)
 			}
 		}
 		return do(ctx, c, args, say, func(now api.Controller) { say(now.Name + ": " + now.Waiting) })

@@ -15,6 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/remote"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/localcopy"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
@@ -75,7 +77,7 @@ func (s *session) listFiles() *cli.Command {
 				"size": func(f listedFile) string { return nouns.FileSize(f.FileEntry) },
 			}))
 			if total > len(files) {
-				tell(streams.Err, "listed the first %d of %d files; --limit 0 lists all", len(files), total)
+				display.Tell(streams.Err, "listed the first %d of %d files; --limit 0 lists all", len(files), total)
 			}
 			return err
 		}),
@@ -102,7 +104,7 @@ func storedFiles(ctx context.Context, c *client.Client, from client.Stored, dire
 // destination is an instance, an existing local file of that name takes precedence.
 func readsStored(source, destination string) bool {
 	_, _, ok := splitStored(source)
-	if instance, _ := splitRemote(destination, runtime.GOOS); !ok || instance == "" {
+	if instance, _ := remote.SplitPath(destination, runtime.GOOS); !ok || instance == "" {
 		return ok
 	}
 	_, err := os.Lstat(source)
@@ -112,7 +114,7 @@ func readsStored(source, destination string) bool {
 // copyStored copies from a snapshot or backup to this machine, or into an instance.
 func copyStored(ctx context.Context, c *client.Client, args []string, follow bool, streams terminal.Streams) error {
 	from, source, _ := splitStored(args[0])
-	to, destination := splitRemote(args[1], runtime.GOOS)
+	to, destination := remote.SplitPath(args[1], runtime.GOOS)
 	if source == "" || destination == "" {
 		return terminal.Usage("a path is empty; write %s/NAME:/ for all files, or . for the current directory", from.Kind)
 	}

@@ -3,12 +3,12 @@ package cli
 import (
 	"context"
 	"runtime"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/remote"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/client/localcopy"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -29,54 +29,22 @@ The source can also be snapshot/NAME:PATH or backup/NAME:PATH, with any of these
 a container, those files keep their owners.`,
 		BashComplete: s.completeRemotePath,
 		Flags: []cli.Flag{
-			followLinkFlag(&follow),
+			remote.FollowLinkFlag(&follow),
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r", "R"}, Hidden: true}, // as cp and scp need it
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			for n, arg := range args {
-				if name, path := splitRemote(arg, runtime.GOOS); name != "" {
+				if name, path := remote.SplitPath(arg, runtime.GOOS); name != "" {
 					args[n] = s.instanceFor(ctx, c, name) + ":" + path
 				}
 			}
 			if readsStored(args[0], args[1]) {
 				return copyStored(ctx, c, args, follow, streams)
 			}
-			return copyFiles(ctx, c, args, follow, streams)
+			instance, err := remote.Copy(ctx, c, args, follow, streams)
+			return instances.hint(ctx, c, instance, err)
 		}),
 	}
-}
-
-func followLinkFlag(into *bool) cli.Flag {
-	return &cli.BoolFlag{Name: "follow-link", Aliases: []string{"L"}, Destination: into, Usage: "if the source is a symbolic link, copy its target"}
-}
-
-// copyFiles copies args[0] to args[1].
-func copyFiles(ctx context.Context, c *client.Client, args []string, follow bool, streams terminal.Streams) error {
-	from, source := splitRemote(args[0], runtime.GOOS)
-	to, destination := splitRemote(args[1], runtime.GOOS)
-	switch {
-	case from == "" && to == "":
-		return terminal.Usage("the source or the destination must be INSTANCE:PATH")
-	case from != "" && to != "":
-		return terminal.Usage("cannot copy between two instances; use `ciao cp A:PATH - | ciao cp - B:DIRECTORY`")
-	case source == "" || destination == "":
-		return terminal.Usage("a path is empty; write INSTANCE:/ for the root directory, or . for the current one")
-	case from != "":
-		files := client.Copy{Path: source, FollowLink: follow, Warnings: streams.Err}
-		return instances.hint(ctx, c, from, localcopy.Download(ctx, c, from, files, destination, streams))
-	}
-	files := client.Copy{Path: destination, FollowLink: follow, Extract: source == "-", Warnings: streams.Err}
-	return instances.hint(ctx, c, to, localcopy.Upload(ctx, c, source, to, files, streams))
-}
-
-// splitRemote splits INSTANCE:PATH. The instance is empty for a local path: one with a separator
-// before its first colon, or on Windows with a drive letter.
-func splitRemote(arg, system string) (instance, path string) {
-	instance, path, found := strings.Cut(arg, ":")
-	if !found || instance == "" || instance[0] == '.' || strings.ContainsAny(instance, `/\`) || system == "windows" && len(instance) == 1 {
-		return "", arg
-	}
-	return instance, path
 }
 
 func (s *session) completeRemotePath(run *cli.Context) {
@@ -88,5 +56,5 @@ type remotePaths struct{ targets }
 
 func (r remotePaths) names(ctx context.Context, c *client.Client) ([]string, error) {
 	names, err := r.targets.names(ctx, c)
-	return namesOf(names, func(name string) string { return name + ":/" }), err
+	return lists.Map(names, func(name string) string { return name + ":/" }), err
 }

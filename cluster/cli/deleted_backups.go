@@ -50,6 +50,6 @@ func (s *session) undeleteBackup() *cli.Command {
 		})
 	}))
 	command.Description = "It takes names from `ciao list backups --deleted`. They do not expire again for seven days."
-	command.Flags, command.BashComplete = ignoredFlags("wait"), s.completeAll(n)
+	command.Flags, command.BashComplete = terminal.IgnoredFlags("wait"), s.completeAll(n)
 	return s.output.For(command)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -100,7 +101,7 @@ func undeleteCommand(s *session, n *noun) *cli.Command {
 			_, problem := found(ctx, c, deletedOf(word), args, func(c *client.Client, ctx context.Context, ref string) (api.Undeleted, error) {
 				result, err := c.UndeleteAndWait(ctx, word, ref, request)
 				for _, warning := range result.Warnings {
-					notes(streams.Err)(warning)
+					display.Note(streams.Err, warning)
 				}
 				if err != nil || result.ID == "" {
 					return result, err

@@ -2,15 +2,11 @@ package cli
 
 import (
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 const manual = "../../docs/use/"
@@ -22,26 +18,6 @@ func readManual(t *testing.T, page string) string {
 		t.Fatal(err)
 	}
 	return string(data)
-}
-
-// TestDocumentedExitCodes checks that the documented exit codes are those of the code.
-func TestDocumentedExitCodes(t *testing.T) {
-	codes := []int{0, 1, terminal.ExitUsage}
-	for _, class := range exitCodes {
-		codes = append(codes, class.code)
-	}
-	slices.Sort(codes)
-	var documented []int
-	for _, row := range regexp.MustCompile(`(?m)^\| (\d+) \|`).FindAllStringSubmatch(readManual(t, "cli.md"), -1) {
-		code, err := strconv.Atoi(row[1])
-		if err != nil {
-			t.Fatal(err)
-		}
-		documented = append(documented, code)
-	}
-	if diff := cmp.Diff(slices.Compact(codes), documented); diff != "" {
-		t.Errorf("(-code +document): %s", diff)
-	}
 }
 
 // TestDocumentedQuotas checks that the manual explains every quota and no others.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -70,7 +71,7 @@ func (s *session) evacuate() *cli.Command {
 					node = c.AwaitMaintenance(ctx, node)
 				}
 				if stay = also(stay, nouns.Staying(node)); node.DiscardData {
-					tell(streams.Err, "to undo: `ciao uncordon %s`, and then each tenant's `ciao undelete instance NAME --replace`", name)
+					display.Tell(streams.Err, "to undo: `ciao uncordon %s`, and then each tenant's `ciao undelete instance NAME --replace`", name)
 				}
 				return node, err
 			}
@@ -90,12 +91,12 @@ func (s *session) evacuate() *cli.Command {
 func (w *waitFlags) recovered(ctx context.Context, c *client.Client, streams terminal.Streams, node api.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
-	line := newProgress(streams.Err)
-	defer line.end()
+	line := display.NewProgress(streams.Err)
+	defer line.End()
 	return c.FollowRecovery(ctx, node, w.wait, func(r api.Restore) {
-		tell(streams.Err, "restoring %s from %s, which is %s old", r.Target, r.From, nouns.Age(r.Taken))
+		display.Tell(streams.Err, "restoring %s from %s, which is %s old", r.Target, r.From, nouns.Age(r.Taken))
 		warnOf(streams, r)
-	}, line.copying)
+	}, showCopy(line))
 }
 
 // restore is a command and not an alias, so that shells keep completing it.
@@ -134,11 +135,11 @@ func (s *session) uncordon() *cli.Command {
 func (w *waitFlags) untilEmpty(ctx context.Context, c *client.Client, streams terminal.Streams, id string) (api.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
-	line := newProgress(streams.Err)
-	defer line.end()
+	line := display.NewProgress(streams.Err)
+	defer line.End()
 	return c.AwaitEmpty(ctx, id, func(node api.Node) {
-		if line.due() {
-			line.draw("%.79s", terminal.Printable(nouns.Emptying(node)))
+		if line.Due() {
+			line.Draw("%.79s", terminal.Printable(nouns.Emptying(node)))
 		}
 	})
 }

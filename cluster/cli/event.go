@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/listwatch"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -123,7 +124,7 @@ func (s *session) deleteEvents() *cli.Command {
 				n, err = c.ClearEvents(ctx)
 			}
 			if err == nil {
-				fmt.Fprintf(streams.Err, "%s deleted\n", plural(n, "event"))
+				fmt.Fprintf(streams.Err, "%s deleted\n", display.Plural(n, "event"))
 			}
 			return err
 		}),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
@@ -74,7 +75,7 @@ such as 6 for a quota.`,
 			if count < 1 || count > cluster.MaxBatch {
 				return terminal.Usage("--instances must be from 1 to %d", cluster.MaxBatch)
 			}
-			asked, err := interruptible(run.Context, func() ([]api.ExplainWorkload, error) {
+			asked, err := terminal.Interruptible(run.Context, func() ([]api.ExplainWorkload, error) {
 				return workloadsToExplain(unique(run.Args().Slice()), terminal.StreamsOf(run))
 			})
 			if err != nil {
@@ -116,7 +117,7 @@ func firstMisfit(found []api.WorkloadExplanation) error {
 			cause = e.Problem
 		}
 		if !e.Fits {
-			return reworded{commandEnded(exitCode(cause)), "the instances of " + e.Workload + " do not fit"}
+			return exit.Reword(exit.Status(exit.Code(cause)), "the instances of "+e.Workload+" do not fit")
 		}
 	}
 	return nil
@@ -130,7 +131,7 @@ func workloadsToExplain(args []string, streams terminal.Streams) (asked []api.Ex
 			asked = append(asked, api.ExplainWorkload{Workload: arg})
 			continue
 		}
-		file := &config.Files{Notify: notes(streams.Err)}
+		file := &config.Files{Notify: terminal.Notes(streams.Err)}
 		if err := readFiles(file, []string{arg}, streams.In); err != nil {
 			return nil, err
 		}

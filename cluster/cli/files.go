@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -38,15 +37,4 @@ func peekCompose(name string, in *io.Reader) (bool, error) {
 	}
 	data, err := config.ReadFile(name)
 	return compose.IsCompose(data), err
-}
-
-func notes(stderr io.Writer) func(note string) { return terminal.Notes(stderr) }
-
-// printManifest prints a manifest that `ciao apply` reads back, as JSON if format says so and
-// otherwise as YAML.
-func printManifest(w io.Writer, format string, manifest config.Manifest) error {
-	if format != "json" {
-		format = "yaml"
-	}
-	return terminal.Show(w, terminal.Output{Format: format}, deploy.Document(manifest), nil)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -29,7 +30,7 @@ func (s *session) changingGrant(change func(ctx context.Context, c *client.Clien
 	columns := slices.DeleteFunc(detailsOf(nouns.Grants), func(c column[api.Grant]) bool { return c.Title == "warnings" })
 	return shown(s, operator, columns, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Grant, error) {
 		g, err := change(ctx, c, args[0])
-		warn(streams.Err, nouns.GrantWarnings(g)...)
+		display.Warn(streams.Err, nouns.GrantWarnings(g)...)
 		return g, grants.hint(ctx, c, "", err)
 	})
 }

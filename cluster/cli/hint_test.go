@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 )
 
 // Hints follow kind and ref of an error, whatever its sentence says.
@@ -24,8 +25,8 @@ func TestHint(t *testing.T) {
 	} {
 		problem := &api.Problem{Code: "not-found", Detail: "gone", Kind: test.kind, Ref: test.missing}
 		twice := volumes.hint(t.Context(), c, test.asked, volumes.hint(t.Context(), c, test.asked, problem))
-		if got := strings.TrimPrefix(twice.Error(), "gone"); got != test.want || exitCode(twice) != 3 {
-			t.Errorf("%s: %q with exit code %d, want %q", name, got, exitCode(twice), test.want)
+		if got := strings.TrimPrefix(twice.Error(), "gone"); got != test.want || exit.Code(twice) != 3 {
+			t.Errorf("%s: %q with exit code %d, want %q", name, got, exit.Code(twice), test.want)
 		}
 	}
 }

@@ -11,9 +11,11 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/imageupload"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -62,7 +64,7 @@ archive, or what docker save writes. The same command resumes an interrupted upl
 }
 
 func imageFormats() []string {
-	return namesOf(cluster.ImageFormats(), func(f cluster.ImageFormat) string { return string(f) })
+	return lists.Map(cluster.ImageFormats(), func(f cluster.ImageFormat) string { return string(f) })
 }
 
 func (s *session) updateImage() *cli.Command {
@@ -93,8 +95,8 @@ func uploadFile(ctx context.Context, c *client.Client, request api.CreateImage, 
 		return api.Image{}, problem
 	}
 	defer file.Close()
-	shown := newProgress(err)
-	defer shown.end()
+	shown := display.NewProgress(err)
+	defer shown.End()
 	if problem := imageupload.Measure(ctx, &request, file, shown); problem != nil {
 		return api.Image{}, problem
 	}

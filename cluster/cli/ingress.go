@@ -46,7 +46,7 @@ func (s *session) updateIngress() *cli.Command {
 			&cli.StringFlag{Name: "eab-key-file", Usage: "`FILE` with the HMAC key of that binding"},
 		},
 		Action: func(run *cli.Context) error {
-			update, err := interruptible(run.Context, func() (api.UpdateIngress, error) { return ingressUpdate(run, named) })
+			update, err := terminal.Interruptible(run.Context, func() (api.UpdateIngress, error) { return ingressUpdate(run, named) })
 			if err != nil {
 				return err
 			}
@@ -54,7 +54,7 @@ func (s *session) updateIngress() *cli.Command {
 				if len(named) == 0 {
 					return c.UpdateIngress(ctx, update)
 				}
-				after, err := nouns.EnableIngress(ctx, c, update, notes(streams.Err))
+				after, err := nouns.EnableIngress(ctx, c, update, terminal.Notes(streams.Err))
 				return after, nodes.hint(ctx, c, "", err)
 			})(run)
 		},

@@ -11,11 +11,14 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/intel"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/listwatch"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/remote"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/keyfile"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -31,7 +34,7 @@ var instanceWide = instances.ColumnsNamed("name, state, restarts, kind, workload
 func (s *session) createInstance() *cli.Command {
 	var request api.CreateInstances
 	var labels, keys, given []string
-	var environment environmentFlags
+	var environment remote.Environment
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[WORKLOAD]", Usage: "Create instances of a workload, atomically",
@@ -46,7 +49,7 @@ func (s *session) createInstance() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "add the label `KEY=VALUE`; may be repeated"}, &labels),
 			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "authorize this key in VMs: `NAME|./FILE`; may be repeated"}, &keys),
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach `VOLUME[:TARGET[:ro]]`; :shared shares it; repeatable"}, &given),
-		}, environment.flags(), wait.flags()),
+		}, environment.Flags(), wait.flags()),
 		Action: listed(s, user, columnsOf(nouns.Instances), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
 			labels := intel.TraceLabels(labels, streams.Err)
 			if request.Labels, err = parseLabels(labels); err != nil {
@@ -59,7 +62,7 @@ func (s *session) createInstance() *cli.Command {
 			if request.Volumes, err = parseVolumes(given); err != nil {
 				return nil, err
 			}
-			if request.Environment, err = environment.read(ctx); err != nil {
+			if request.Environment, err = environment.Read(ctx); err != nil {
 				return nil, err
 			}
 			if request.Count < 1 {
@@ -174,7 +177,7 @@ func instanceSort(column string) (string, error) {
 // storedStates are the states that a listed instance can be in.
 func storedStates() []string {
 	listed := slices.DeleteFunc(cluster.States(), func(s cluster.State) bool { return s == cluster.Gone })
-	return namesOf(listed, func(s cluster.State) string { return string(s) })
+	return lists.Map(listed, func(s cluster.State) string { return string(s) })
 }
 
 func (s *session) deleteInstance() *cli.Command {
@@ -216,7 +219,7 @@ func (s *session) deleteInstance() *cli.Command {
 					return also(problem, err)
 				}
 				if problem == nil {
-					fmt.Fprintf(streams.Err, "%s %s\n", plural(count, "instance"), wait.word("deleted", "deleting"))
+					fmt.Fprintf(streams.Err, "%s %s\n", display.Plural(count, "instance"), wait.word("deleted", "deleting"))
 				}
 				return problem
 			})(run)

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/cron"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
@@ -95,7 +96,7 @@ func (s *session) createJob() *cli.Command {
 			}
 			return shown(s, user, detailsOf(nouns.Jobs), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (api.Job, error) {
 				job, err := c.CreateJob(ctx, args[0], request)
-				warn(streams.Err, cron.Warnings("job "+job.Name, job.ID, job.Schedule)...)
+				display.Warn(streams.Err, cron.Warnings("job "+job.Name, job.ID, job.Schedule)...)
 				return job, workloads.hint(ctx, c, request.Workload, err)
 			})(run)
 		},
@@ -124,7 +125,7 @@ func (s *session) updateJob() *cli.Command {
 				if _, err := guarded.PutJob(ctx, args[0], request); err != nil {
 					return job, workloads.hint(ctx, c, request.Workload, err)
 				}
-				warn(streams.Err, cron.Warnings("job "+job.Name, job.ID, request.Schedule)...)
+				display.Warn(streams.Err, cron.Warnings("job "+job.Name, job.ID, request.Schedule)...)
 				return c.Job(ctx, job.ID)
 			})(run)
 		},
@@ -161,7 +162,7 @@ func (s *session) writeJob(out io.Writer, job api.Job) error {
 func (s *session) startJob() *cli.Command {
 	return s.changeJob("start", "Start a run of a job now", "wait until the run has finished, and exit with its exit code", (*client.Client).StartJob,
 		func(job api.Job, run cluster.Run) error {
-			return runError(fmt.Sprintf("run %d of job %s", run.Number, job.Name), run)
+			return exit.RunError(fmt.Sprintf("run %d of job %s", run.Number, job.Name), run)
 		})
 }
 
@@ -191,28 +192,4 @@ func (s *session) changeJob(verb, usage, waitUsage string, change fetch[api.Job]
 			return cmp.Or(terminal.List(streams.Out, s.output, []api.Job{job}, columnsOf(nouns.Jobs)), failure)
 		}),
 	})
-}
-
-// runFailure is a run that did not succeed. It wraps the exit code of its program, if there is one.
-type runFailure struct {
-	text string
-	code error
-}
-
-func (f runFailure) Error() string { return f.text }
-func (f runFailure) Unwrap() error { return f.code }
-
-// runError describes a finished run, unless it has succeeded.
-func runError(subject string, run cluster.Run) error {
-	switch {
-	case run.State == cluster.RunSucceeded:
-		return nil
-	case run.State == cluster.RunStopped:
-		return errors.New(subject + " was stopped on request")
-	}
-	failure := runFailure{text: subject + " failed because " + run.Reason}
-	if run.ExitCode != nil && *run.ExitCode > 0 && *run.ExitCode < 256 {
-		failure.code = commandEnded(*run.ExitCode)
-	}
-	return failure
 }

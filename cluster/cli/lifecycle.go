@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -66,14 +67,14 @@ func (s *session) change(verb, usage, goal string, reached client.Reached, do ch
 
 func (s *session) restart() *cli.Command {
 	wait := waitFlags{wait: true}
-	flags := append(ignoredFlags("wait"), wait.limit(2*time.Minute, "longest `TIME` to wait for each of the two steps"))
+	flags := append(terminal.IgnoredFlags("wait"), wait.limit(2*time.Minute, "longest `TIME` to wait for each of the two steps"))
 	restart := s.byLabel("restart", "Stop instances, wait, and start them again", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		stopping, problem := eachInstance(ctx, c, args, (*client.Client).StopInstance)
 		stopped, err := wait.until(ctx, c, streams, "stopped", stopping, client.Inactive)
 		if err != nil {
 			return also(problem, err)
 		}
-		starting, err := eachInstance(ctx, c, namesOf(stopped, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstanceWithData)
+		starting, err := eachInstance(ctx, c, lists.Map(stopped, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstanceWithData)
 		problem = also(problem, err)
 		started, err := wait.until(ctx, c, streams, "active", starting, client.Ready)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/loginfile"
 	"github.com/ciaocloud/ciao/internal/redact"
@@ -69,7 +70,7 @@ func (s *session) readLogin(ctx context.Context, file string, stdin io.Reader) (
 	if file == "-" {
 		origin = "the login file"
 	}
-	login, err = interruptible(ctx, func() (client.Login, error) {
+	login, err = terminal.Interruptible(ctx, func() (client.Login, error) {
 		if file == "-" {
 			return client.ReadLogin("standard input", stdin)
 		}
@@ -140,12 +141,7 @@ func tellOfLogin(w io.Writer, name string, login client.Login, existed bool) {
 	if existed {
 		verb = "replaced"
 	}
-	tell(w, "Logged in to %s as %s (%s) until %s.", redact.Text(login.Controller), login.Certificate.Subject.CommonName,
+	display.Tell(w, "Logged in to %s as %s (%s) until %s.", redact.Text(login.Controller), login.Certificate.Subject.CommonName,
 		strings.Join(who, separator), login.Certificate.NotAfter.Local().Format(time.DateOnly))
-	tell(w, "Context %q was %s and is now the current one.", name, verb)
-}
-
-// tell writes a line that may contain text from a file or a certificate.
-func tell(w io.Writer, format string, args ...any) {
-	fmt.Fprintln(w, terminal.Printable(fmt.Sprintf(format, args...)))
+	display.Tell(w, "Context %q was %s and is now the current one.", name, verb)
 }

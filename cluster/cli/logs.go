@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -16,15 +16,18 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/logview"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 func (s *session) logs() *cli.Command {
-	var logs logRequest
+	var logs logview.Request
 	var all, requests bool
 	return &cli.Command{
 		Name: "logs", ArgsUsage: "[INSTANCE…]", Usage: "Print the logs of instances, services, jobs or projects",
@@ -37,7 +40,7 @@ job for those of its last run; their lines are merged in order of time. With --f
 that start later or restart are included. Write service/NAME or job/NAME if a name is ambiguous.
 --previous is implied by project/NAME, --all and --cursor-file.`,
 		BashComplete: s.completeAll(targets{jobs: true}),
-		Flags: append(logFlags(&logs),
+		Flags: append(logview.Flags(&logs),
 			&cli.BoolFlag{Name: "all", Destination: &all, Usage: "print the logs of the whole tenant"},
 			&cli.BoolFlag{Name: "requests", Destination: &requests, Usage: "print the newest HTTP requests of a service's routes instead"}),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
@@ -51,11 +54,11 @@ that start later or restart are included. Write service/NAME or job/NAME if a na
 			case requests && (logs.Previous || logs.JSON):
 				return terminal.Usage("--requests takes one service, and only --follow, --tail and --since; leave the other flags out")
 			case requests:
-				return endOfLogs(logs.Logs, printRequests(ctx, c, names, logs.Logs, streams))
+				return logview.End(logs.Logs, printRequests(ctx, c, names, logs.Logs, streams))
 			case logs.Previous:
-				return endOfLogs(logs.Logs, printListedLogs(ctx, c, names, logs, streams))
+				return logview.End(logs.Logs, logview.PrintListed(ctx, c, names, logs, streams, checkLogName))
 			}
-			return endOfLogs(logs.Logs, printLogs(ctx, c, names, logs.Options, streams))
+			return logview.End(logs.Logs, printLogs(ctx, c, names, logs.Options, streams))
 		}),
 	}
 }
@@ -65,79 +68,18 @@ that start later or restart are included. Write service/NAME or job/NAME if a na
 func (s *session) logNames(ctx context.Context, c *client.Client, args []string, all, previous bool) []string {
 	if len(args) == 0 && !all {
 		if p := s.localProject(ctx, c); p != nil {
-			return namesOf(p.Services, func(s api.Service) string { return "service/" + s.Name })
+			return lists.Map(p.Services, func(s api.Service) string { return "service/" + s.Name })
 		}
 	}
-	return namesOf(args, func(name string) string {
+	return lists.Map(args, func(name string) string {
 		resolved := targets{jobs: true}.resolve(ctx, s, c, name)
 		if previous && resolved != name {
-			if kept, _, _ := namedLogs(name)(ctx, c); len(kept) > 0 { // of a deleted instance with this name
+			if kept, _, _ := logview.Named(name)(ctx, c); len(kept) > 0 { // of a deleted instance with this name
 				return name
 			}
 		}
 		return resolved
 	})
-}
-
-// logRequest has the flags that `ciao logs` and `ciao compose logs` share.
-type logRequest struct {
-	logmerge.Options
-	cursorFile string
-}
-
-func logFlags(logs *logRequest) []cli.Flag {
-	return []cli.Flag{
-		&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "keep printing new output until they exit, or until Ctrl-C"},
-		&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES` of each instance, or all"},
-		&cli.StringFlag{Name: "since", Usage: "only lines since this `TIME`: 10m, 2d, 2026-01-31T08:00:00Z", Action: func(_ *cli.Context, text string) (err error) {
-			logs.Since, err = parseSince(text, time.Now())
-			return err
-		}},
-		&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Destination: &logs.Timestamps, Usage: "begin each line with its time in UTC"},
-		&cli.BoolFlag{Name: "previous", Destination: &logs.Previous, Usage: "include instances that were replaced or deleted in the last day"},
-		&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "text", Usage: "`FORMAT` of each line: text or json", Action: func(_ *cli.Context, format string) error {
-			if logs.JSON = format == "json"; !logs.JSON && format != "text" {
-				return terminal.Usage("--output %q is not a format of logs; use text or json", format)
-			}
-			return nil
-		}},
-		&cli.StringFlag{Name: "cursor-file", TakesFile: true, Usage: "continue where this `FILE` says, and keep it up to date", Action: func(_ *cli.Context, name string) error {
-			if logs.cursorFile, logs.Previous = name, true; name == "" {
-				return terminal.Usage("--cursor-file is empty; name a file")
-			}
-			return nil
-		}},
-	}
-}
-
-// endOfLogs silences the Ctrl-C that ends --follow.
-func endOfLogs(logs client.Logs, err error) error {
-	if logs.Follow && errors.Is(err, context.Canceled) {
-		return terminal.Silent(err)
-	}
-	return err
-}
-
-// parseSince reads a duration before now, or a time. A time without a zone is in now's.
-func parseSince(text string, now time.Time) (time.Time, error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return now.Add(-ago), nil
-	}
-	if number, found := strings.CutSuffix(text, "d"); found {
-		if days, err := strconv.ParseUint(number, 10, 16); err == nil {
-			return now.Add(-time.Duration(days) * 24 * time.Hour), nil
-		}
-	}
-	// Shorter numbers are more likely durations without a unit than Unix times.
-	if seconds, err := strconv.ParseUint(text, 10, 33); err == nil && len(text) == 10 {
-		return time.Unix(int64(seconds), 0), nil
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
-			return at, nil
-		}
-	}
-	return time.Time{}, terminal.Usage("--since %q is neither a duration, such as 10m, nor a time, such as 2026-01-31T08:00:00Z", text)
 }
 
 func printLogs(ctx context.Context, c *client.Client, names []string, logs logmerge.Options, streams terminal.Streams) error {
@@ -147,7 +89,7 @@ func printLogs(ctx context.Context, c *client.Client, names []string, logs logme
 	for _, name := range names {
 		source, err := targets{jobs: true}.find(ctx, c, name)
 		if errors.Is(err, cluster.ErrNotFound) {
-			if kept, _, _ := namedLogs(name)(ctx, c); len(kept) > 0 {
+			if kept, _, _ := logview.Named(name)(ctx, c); len(kept) > 0 {
 				err = fmt.Errorf("%w: %s has been deleted; add --previous to read the end of its log", cluster.ErrNotFound, name)
 			}
 		}
@@ -165,7 +107,7 @@ func printLogs(ctx context.Context, c *client.Client, names []string, logs logme
 				return problem
 			}
 		}
-		return mergeLogs(ctx, c, merged, logs, streams)
+		return logview.Merge(ctx, c, merged, logs, streams)
 	case logs.Follow:
 		defer warnOfMissing(ctx, c, plain, streams.Err)()
 	}
@@ -188,7 +130,7 @@ func warnOfMissing(ctx context.Context, c *client.Client, followed []api.Instanc
 					continue
 				}
 				if last[n] = now; now.State == cluster.Missing && before.State != cluster.Missing {
-					tell(out, "warning: waiting for the log of %s: %s", now.Name, terminal.Printable(now.Reason))
+					display.Tell(out, "warning: waiting for the log of %s: %s", now.Name, terminal.Printable(now.Reason))
 				}
 			}
 		}
@@ -198,7 +140,7 @@ func warnOfMissing(ctx context.Context, c *client.Client, followed []api.Instanc
 
 // logsOfSeveral prints one log after the other, or follows all at the same time.
 func logsOfSeveral(ctx context.Context, c *client.Client, several []api.Instance, logs client.Logs, out io.Writer) error {
-	writers := terminal.Labelled(out, namesOf(several, nouns.Instances.Name))
+	writers := terminal.Labelled(out, lists.Map(several, nouns.Instances.Name))
 	reading, ctx := errgroup.WithContext(ctx)
 	if !logs.Follow {
 		reading.SetLimit(1)
@@ -215,7 +157,15 @@ func logsOfSeveral(ctx context.Context, c *client.Client, several []api.Instance
 	return reading.Wait()
 }
 
-func mergeLogs(ctx context.Context, c *client.Client, sources []logmerge.Source, logs logmerge.Options, streams terminal.Streams) error {
-	logs.Out, logs.Warn = streams.Out, func(text string) { tell(streams.Err, "warning: %s", terminal.Printable(text)) }
-	return logmerge.Print(ctx, c, sources, logs)
+// checkLogName refuses a name that does not exist.
+func checkLogName(ctx context.Context, c *client.Client, ref string) error {
+	if name, ok := strings.CutPrefix(ref, "project/"); ok {
+		_, err := nouns.Projects.Get(c, ctx, name)
+		return err
+	}
+	found, err := targets{jobs: true}.find(ctx, c, ref)
+	if err == nil && found.instance == nil && cluster.ValidID(path.Base(ref)) {
+		return terminal.Usage("previous instances are found by the name of their service or job; give that instead of the id %s", ref)
+	}
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -24,6 +25,6 @@ func printRequests(ctx context.Context, c *client.Client, names []string, logs c
 		return fmt.Errorf("%w: service %s has no routes, so the ingress sends it no requests; give it a host", cluster.ErrConflict, service.Name)
 	}
 	return logmerge.Requests(ctx, c, service.ID, logs, streams.Out, func(nodes []string) {
-		tell(streams.Err, "warning: these ingress nodes did not answer: %s", terminal.Printable(strings.Join(nodes, ", ")))
+		display.Tell(streams.Err, "warning: these ingress nodes did not answer: %s", terminal.Printable(strings.Join(nodes, ", ")))
 	})
 }

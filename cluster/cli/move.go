@@ -12,6 +12,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -69,7 +71,7 @@ func (s *session) move() *cli.Command {
 		}
 		m, err := wait.moved(ctx, c, streams, begun)
 		if errors.Is(err, context.Canceled) && !m.Phase.Ended() {
-			tell(streams.Err, "the move continues; to cancel it: `%s move --cancel %s`", s.commandLine(), begun.ID)
+			display.Tell(streams.Err, "the move continues; to cancel it: `%s move --cancel %s`", s.commandLine(), begun.ID)
 		}
 		return m, err
 	}
@@ -114,9 +116,9 @@ func (w *waitFlags) moved(ctx context.Context, c *client.Client, streams termina
 		return m, err
 	}
 	m, err := settled(ctx, *w, begun, nil, func(ctx context.Context) (api.Move, error) {
-		line := newProgress(streams.Err)
-		defer line.end()
-		return c.WaitMove(ctx, begun.ID, line.moving(streams.Err))
+		line := display.NewProgress(streams.Err)
+		defer line.End()
+		return c.WaitMove(ctx, begun.ID, showMove(line, streams.Err))
 	})
 	if err != nil {
 		return m, err
@@ -134,18 +136,18 @@ func (w *waitFlags) moved(ctx context.Context, c *client.Client, streams termina
 	return m, cluster.Wrap(err, "the data has moved")
 }
 
-// moving shows the progress of a move: on a terminal in place, and otherwise as occasional lines.
-func (p *progress) moving(stderr io.Writer) func(api.Move) {
+// showMove shows the progress of a move: on a terminal in place, and otherwise as occasional lines.
+func showMove(p *display.Progress, stderr io.Writer) func(api.Move) {
 	var phase cluster.MovePhase
 	var told time.Time
 	return func(m api.Move) {
 		text := strings.TrimSuffix(string(m.Phase)+": "+cmp.Or(nouns.MoveProgress(m), m.Reason), ": ")
 		switch {
 		case m.Phase.Ended():
-		case p.out != nil:
-			p.draw("%.79s", terminal.Printable(text))
+		case p.Visible():
+			p.Draw("%.79s", terminal.Printable(text))
 		case m.Phase != phase || time.Since(told) >= moveLineEvery:
-			tell(stderr, "%s", text)
+			display.Tell(stderr, "%s", text)
 			phase, told = m.Phase, time.Now()
 		}
 	}
@@ -156,7 +158,7 @@ func (w *waitFlags) cancelMove(ctx context.Context, c *client.Client, request ap
 	if err != nil {
 		return api.Move{}, instances.hint(ctx, c, request.Instance, err)
 	} else if id == "" {
-		return api.Move{}, conflict("%s is not moving; see `ciao list moves`", request.Instance+request.Volume+request.Snapshot)
+		return api.Move{}, exit.Conflict("%s is not moving; see `ciao list moves`", request.Instance+request.Volume+request.Snapshot)
 	}
 	m, err := c.Move(ctx, id)
 	if err == nil && m.Storage != "" && !m.Phase.Ended() {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
@@ -19,13 +20,5 @@ func (d *directory) error(ctx context.Context, err error, typed []string) error 
 	}
 	message := err.Error()
 	d.Rewrite(ctx, typed, &message)
-	return reworded{err, message}
+	return exit.Reword(err, message)
 }
-
-type reworded struct {
-	cause   error
-	message string
-}
-
-func (r reworded) Error() string { return r.message }
-func (r reworded) Unwrap() error { return r.cause }

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -61,7 +62,7 @@ func nodeID(ctx context.Context, c *client.Client, ref string) (string, error) {
 	if failure != nil {
 		return "", failure
 	}
-	names, _ := c.Names(ctx, unique(namesOf(own, func(i api.Instance) string { return i.Node }))) // older controllers have none
+	names, _ := c.Names(ctx, unique(lists.Map(own, func(i api.Instance) string { return i.Node }))) // older controllers have none
 	for id, name := range names {
 		if strings.EqualFold(name, ref) {
 			return id, nil

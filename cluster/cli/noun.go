@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cli/internal/listwatch"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -171,7 +172,7 @@ func (n *noun) connected(s *session, do action) cli.ActionFunc {
 
 func (n *noun) names(ctx context.Context, c *client.Client) ([]string, error) {
 	items, err := n.List(c, ctx)
-	return namesOf(items, n.Name), err
+	return lists.Map(items, n.Name), err
 }
 
 // ids returns nothing for a noun that shows none.
@@ -181,7 +182,7 @@ func (n *noun) ids(ctx context.Context, c *client.Client) ([]string, error) {
 		return nil, nil
 	}
 	items, err := n.List(c, ctx)
-	return namesOf(items, id[0].Value), err
+	return lists.Map(items, id[0].Value), err
 }
 
 func (n *noun) hint(ctx context.Context, c *client.Client, ref string, err error) error {
@@ -325,12 +326,4 @@ func (n *noun) withNames(s *session, verb, usage string, action cli.ActionFunc) 
 		BashComplete: s.completeAll(n),
 		Action:       action,
 	}
-}
-
-func namesOf[T any](items []T, name func(T) string) []string {
-	names := make([]string, len(items))
-	for i, item := range items {
-		names[i] = name(item)
-	}
-	return names
 }

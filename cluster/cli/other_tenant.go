@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/lists"
 )
 
 // spareOperator returns the settings with the operator's certificate, if the environment has one
@@ -34,7 +35,7 @@ func (s *session) namesOtherTenant(ctx context.Context, args []string) bool {
 	config, found := s.spareOperator()
 	named := []string{config.Tenant}
 	if len(args) > 0 {
-		named = namesOf(args, func(arg string) string { return cmp.Or(tenantIn(arg), config.Tenant) })
+		named = lists.Map(args, func(arg string) string { return cmp.Or(tenantIn(arg), config.Tenant) })
 	}
 	// For an operator, a name without a tenant would mean another user or key.
 	if !found || slices.Contains(named, "") {

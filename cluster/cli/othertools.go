@@ -12,10 +12,14 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/filekind"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -27,7 +31,7 @@ type tree func() (*session, *cli.App, terminal.Hints)
 func (t tree) execute(ctx context.Context, args []string, streams terminal.Streams) error {
 	s, app, hints := t()
 	err := terminal.Execute(ctx, app, args, streams, hints)
-	wrong := terminal.ExitCode(err, exitCode) == terminal.ExitUsage
+	wrong := exit.Code(err) == terminal.ExitUsage
 	// The shell's parser accepts `get svc` and `stop web`, and takes the name for an instance's.
 	implied := s.shell != nil && (wrong || errors.Is(err, cluster.ErrNotFound)) && impliedNoun(args[0], args[1:]) == "instance"
 	if !implied && (!wrong || t.check(ctx, args) == nil) {
@@ -48,7 +52,7 @@ func (t tree) execute(ctx context.Context, args []string, streams terminal.Strea
 	}
 	for _, line := range lines {
 		if text := othertools.Quote(line); !secret.MatchString(text) && !slices.Contains(line, "--env") {
-			notes(streams.Err)("running `" + text + "`" + othertools.Caveat(line))
+			display.Note(streams.Err, "running `"+text+"`"+othertools.Caveat(line))
 		}
 		_, app, hints := t()
 		if err := terminal.Execute(ctx, app, line, streams, hints); err != nil {
@@ -86,7 +90,7 @@ func (t tree) find(ctx context.Context, flags []string, name string, kinds []str
 // hasLocally reports whether a name is one of the kinds of othertools.Thing that need no cluster.
 func (s *session) hasLocally(run *cli.Context, kind, name string) bool {
 	if kind == "declared" {
-		return (&composer{session: s}).declares(run, name)
+		return s.compose().Declares(run, name)
 	}
 	if directory, err := s.host.Getwd(); err == nil && !filepath.IsAbs(name) {
 		name = filepath.Join(directory, name)
@@ -102,12 +106,12 @@ func (s *session) hasLocally(run *cli.Context, kind, name string) bool {
 // thingsNamed returns the resources of these kinds that have a name. If there is none, the error
 // suggests other names.
 func (s *session) thingsNamed(ctx context.Context, c *client.Client, name string, kinds []string) (things []othertools.Thing, err error) {
-	kinds = unique(namesOf(kinds, strings.NewReplacer("compose", "service").Replace))
+	kinds = unique(lists.Map(kinds, strings.NewReplacer("compose", "service").Replace))
 	for _, kind := range kinds {
 		item, err := nounOf(kind).Get(c, ctx, name)
 		thing := othertools.Thing{Kind: kind, Name: name}
 		if service, ok := item.(api.Service); ok && project.IsCompose(service) {
-			thing.Local, thing.Project = composeName(service), service.Project
+			thing.Local, thing.Project = nouns.LocalName(service), service.Project
 		}
 		switch {
 		case err == nil:
@@ -137,7 +141,7 @@ func (s *session) nothingNamed(ctx context.Context, c *client.Client, name strin
 		known = append(known, names...)
 	}
 	if p := s.localProject(ctx, c); p != nil && slices.Contains(kinds, "service") {
-		known = append(known, namesOf(p.Services, composeName)...)
+		known = append(known, lists.Map(p.Services, nouns.LocalName)...)
 	}
 	return withNearest(cluster.NotFound(strings.Join(kinds, " or "), name), name, known, kinds[0])
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/dockerconfig"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
@@ -48,7 +49,7 @@ func (s *session) createRegistryLogin() *cli.Command {
 			credentials := cluster.Credentials{User: name}
 			switch {
 			case fromDocker && name == "" && !stdin:
-				credentials, err = dockerconfig.Credentials(ctx, registry, func(note string) { tell(streams.Err, "%s", note) })
+				credentials, err = dockerconfig.Credentials(ctx, registry, func(note string) { display.Tell(streams.Err, "%s", note) })
 			case !fromDocker && name != "" && stdin:
 				credentials.Password, err = readRegistryPassword(ctx, streams)
 			default:

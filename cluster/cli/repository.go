@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/internal/cron"
@@ -75,7 +76,7 @@ func repositorySettings(run *cli.Context, generated *bool) (settings api.Reposit
 // readFlag parses a flag if it is set, unless an earlier flag was invalid.
 func readFlag[T any](run *cli.Context, name string, into **T, read func(string) (T, error), failure *error) {
 	if *failure == nil && run.IsSet(name) {
-		value, err := interruptible(run.Context, func() (T, error) { return read(run.String(name)) })
+		value, err := terminal.Interruptible(run.Context, func() (T, error) { return read(run.String(name)) })
 		*into, *failure = &value, cluster.Wrap(host.WithoutFileName(err), "--%s", name)
 	}
 }
@@ -129,7 +130,7 @@ up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default
 					return r, err
 				}
 				r, err = s.ownerOfRepository(run, c).CreateRepository(ctx, request)
-				warn(streams.Err, cron.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
+				display.Warn(streams.Err, cron.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
 				switch file := run.String("password-file"); { // never printed: it may be a password
 				case generated && cluster.CauseOf(err) == cluster.CausePassword:
 					return r, also(fmt.Errorf("%w: a repository exists at that address, but the --password-file does not; name the file with its password", cluster.ErrInvalid), os.Remove(file))
@@ -173,7 +174,7 @@ func (s *session) updateRepository() *cli.Command {
 					return r, err
 				}
 				r, err = s.ownerOfRepository(run, c).UpdateRepository(ctx, args[0], request)
-				warn(streams.Err, cron.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
+				display.Warn(streams.Err, cron.Warnings("repository "+r.Name, r.ID, r.Schedule)...)
 				return r, repositories.hint(ctx, c, args[0], err)
 			})(run)
 		},

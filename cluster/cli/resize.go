@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -101,7 +102,7 @@ and memory at its next start. For the instances of a service or job, change the 
 				return settled(ctx, wait, i, err, func(ctx context.Context) (api.Instance, error) { return c.RestartInstance(ctx, i.ID) })
 			}
 			if err == nil && i.Resize != nil && i.Resize.MemoryMiB != 0 {
-				notes(streams.Err)(fmt.Sprintf("%[1]s gets the vCPUs and memory at its next start: `ciao restart instance %[1]s`", i.Name))
+				display.Note(streams.Err, fmt.Sprintf("%[1]s gets the vCPUs and memory at its next start: `ciao restart instance %[1]s`", i.Name))
 			}
 			return i, err
 		}),

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/internal/loginfile"
@@ -168,10 +169,10 @@ func (s *session) revokeOffline(run *cli.Context, clusterFile string) error {
 	if err != nil {
 		return err
 	}
-	tell(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds", plural(run.NArg(), "certificate"), list)
+	display.Tell(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds", display.Plural(run.NArg(), "certificate"), list)
 	for _, arg := range run.Args().Slice() {
 		if mayBeName(arg) {
-			tell(run.App.ErrWriter, "warning: %s was taken as a serial number; if it is a user's name, that certificate is still valid: see `ciao list certificates`", arg)
+			display.Tell(run.App.ErrWriter, "warning: %s was taken as a serial number; if it is a user's name, that certificate is still valid: see `ciao list certificates`", arg)
 		}
 	}
 	return nil
@@ -204,7 +205,7 @@ func (s *session) revokeOnline(run *cli.Context, request api.RevokeCertificates)
 		return fmt.Errorf("%w in tenant %s; `ciao list certificates` shows the tenants", err, request.Tenant)
 	}
 	for _, one := range revoked {
-		tell(run.App.ErrWriter, "Revoked the certificate of %s (%s, serial %s).", one.Name, cmp.Or(strings.Join(one.TenantNames, ","), one.Role), one.Serial)
+		display.Tell(run.App.ErrWriter, "Revoked the certificate of %s (%s, serial %s).", one.Name, cmp.Or(strings.Join(one.TenantNames, ","), one.Role), one.Serial)
 	}
 	return certificates.hint(run.Context, c, "", err)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
@@ -49,7 +50,7 @@ func (s *session) deleteDomain() *cli.Command {
 			}
 			question, yes := fmt.Sprintf("routes depend on domain %s (%d in all)", d.Name, d.Routes), false
 			if terminal.Attended(streams) {
-				yes, _ = confirm(ctx, streams, "Some "+question+". Delete it?") // an interruption is a no
+				yes, _ = display.Confirm(ctx, streams, "Some "+question+". Delete it?") // an interruption is a no
 			}
 			if !yes {
 				return fmt.Errorf("nothing was done: %w: %s; use --force to end them", cluster.ErrConflict, question)
@@ -103,4 +104,11 @@ func editRoutes(ctx context.Context, c *client.Client, ref string, edit nouns.Ro
 		printExposure(log, exposure)
 	}
 	return service, err
+}
+
+func printExposure(log io.Writer, e deploy.Exposure) {
+	for _, text := range e.Notes {
+		display.Note(log, text)
+	}
+	display.Warn(log, e.Warnings...)
 }

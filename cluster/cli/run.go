@@ -11,20 +11,20 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/remote"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // run runs a command in the cluster. With a subcommand it runs a daemon on this machine instead.
 func (s *session) run(version string) *cli.Command {
 	var request api.CreateRun
-	var environment environmentFlags
+	var environment remote.Environment
 	var timeout time.Duration
 	own := slices.Concat([]cli.Flag{
 		&cli.StringFlag{Name: "image", Destination: &request.Image, Usage: "run a container of this `IMAGE`"},
 		&cli.StringFlag{Name: "workload", Destination: &request.Workload, Usage: "run this `WORKLOAD`, without its ports and health check"},
-	}, environment.flags(), []cli.Flag{
+	}, environment.Flags(), []cli.Flag{
 		terminal.Repeated(&cli.StringFlag{Name: "secret", Usage: "provide `SECRET` in /run/secrets; may be repeated"}, &request.Secrets),
 		&cli.Int64Flag{Name: "memory-mib", Destination: &request.MemoryMiB, Usage: "memory in `MIB`; the workload's by default, or 128"},
 		&cli.StringFlag{Name: "project", Destination: &request.Project, Usage: "run in the subnet of this `PROJECT`'s services"},
@@ -45,7 +45,7 @@ func (s *session) run(version string) *cli.Command {
 	}
 	execute := s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
 		request.Command, request.Timeout = args[1:], cluster.Duration(timeout) // after the --
-		if request.Environment, err = environment.read(ctx); err != nil {
+		if request.Environment, err = environment.Read(ctx); err != nil {
 			return err
 		}
 		if !request.OneOff.Input && !request.OneOff.TTY {
@@ -53,7 +53,7 @@ func (s *session) run(version string) *cli.Command {
 		}
 		request.Recipe = &api.CreateWorkload{Name: "run", Kind: cluster.KindContainer, Image: request.Image, StopGrace: "3s"}
 		request.Image, request.OneOff.Attach = "", true
-		return runAttached(ctx, c, request, streams, streams.Err)
+		return remote.RunAttached(ctx, c, request, streams, streams.Err)
 	})
 	return &cli.Command{
 		Name: "run", ArgsUsage: "-- [COMMAND…]", Usage: "Run a command once in the cluster, or a daemon on this machine",
@@ -85,34 +85,20 @@ func (s *session) suggestService(daemon string, step func(*cli.Context) error) f
 	}
 }
 
-// plainExit matches the reason of a run whose exit code says it all.
-var plainExit = lazyregexp.New(`: exited with code \d+$`)
-
 // runOnce writes the command's output, and returns its exit code as an error.
 func runOnce(ctx context.Context, c *client.Client, request api.CreateRun, streams terminal.Streams) error {
 	if !warnOfInput(streams) {
 		defer warnOfInput(streams) // the writer of a pipe may be slow
 	}
-	start := startProgress{progress: newProgress(streams.Err), log: streams.Err}
-	run, err := c.Run(ctx, client.Run{Request: request, Output: streams.Out, Starting: start.see})
-	if start.end(); err != nil {
+	run, err := remote.Run(ctx, c, request, streams)
+	if err != nil {
 		if ctx.Err() != nil {
 			return terminal.Silent(ctx.Err())
 		}
 		return workloads.hint(ctx, c, request.Workload, err)
 	}
 	noteKeptVolumes(ctx, c, request.Workload, streams.Err)
-	return commandError(run)
-}
-
-// commandError returns an error with the exit code of a finished run, or with the reason why it has
-// no exit code. It returns nil if the run succeeded.
-func commandError(run cluster.Run) error {
-	err := runError("the command", run)
-	if err != nil && plainExit.MatchString(run.Reason) {
-		return terminal.Silent(err)
-	}
-	return err
+	return remote.CommandError(run)
 }
 
 // noteKeptVolumes says so if a workload has created volumes that outlive its instance.
@@ -124,31 +110,4 @@ func noteKeptVolumes(ctx context.Context, c *client.Client, ref string, out io.W
 	if slices.ContainsFunc(w.Volumes, func(v api.VolumeSpec) bool { return v.Volume == "" && !v.Ephemeral }) {
 		fmt.Fprintf(out, "ciao: the volumes that %s created for this command are kept; `ciao list volumes` shows them\n", w.Name)
 	}
-}
-
-// startProgress shows an instance's start on a terminal. Elsewhere it writes only why it waits.
-type startProgress struct {
-	*progress
-	log    io.Writer
-	reason string
-}
-
-func (p *startProgress) see(i api.Instance) {
-	starting := i.State == cluster.Pending || i.State == cluster.Scheduled || i.State == cluster.Starting
-	switch {
-	case !starting:
-		p.end()
-	case i.Reason != "" && i.Reason != p.reason:
-		p.end()
-		p.reason = i.Reason
-		fmt.Fprintf(p.log, "ciao: %s is %s: %s\n", i.Name, i.State, terminal.Escape(i.Reason))
-	case p.out != nil:
-		p.draw("%s is %s", i.Name, i.State)
-	}
-}
-
-// end clears the line once, because the command's output follows.
-func (p *startProgress) end() {
-	p.progress.end()
-	p.drawn = time.Time{}
 }

@@ -83,12 +83,12 @@ func readSecret(ctx context.Context, name, prompt string, streams terminal.Strea
 	const limit = cluster.MaxSecretBytes + 1 // enough for the controller to refuse it
 	switch fd, typed := terminal.Keyboard(streams.In); {
 	case name != "" && name != "-":
-		value, err = interruptible(ctx, func() ([]byte, error) { return keyfile.ReadStart(name, limit) })
+		value, err = terminal.Interruptible(ctx, func() ([]byte, error) { return keyfile.ReadStart(name, limit) })
 		err = cluster.Wrap(host.WithoutFileName(err), "--file")
 	case typed:
 		value, err = promptSecret(ctx, fd, prompt, streams)
 	default:
-		value, err = interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(streams.In, limit)) })
+		value, err = terminal.Interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(streams.In, limit)) })
 	}
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("%w: read the value: %w", cluster.ErrInvalid, err)
@@ -107,7 +107,7 @@ func promptSecret(ctx context.Context, fd int, prompt string, streams terminal.S
 	fmt.Fprint(streams.Err, prompt+": "+bracketPastes)
 	defer fmt.Fprintln(streams.Err, plainPastes)
 	defer term.Restore(fd, before)
-	return interruptible(ctx, func() ([]byte, error) { return readHiddenLine(streams.In) })
+	return terminal.Interruptible(ctx, func() ([]byte, error) { return readHiddenLine(streams.In) })
 }
 
 // readHiddenLine reads the keys of a raw terminal up to an Enter that was not pasted.

@@ -6,6 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -66,7 +67,7 @@ connection, or the group that lacks one. No packet is sent. If it is refused, th
 				err = terminal.Show(streams.Out, s.output, e, nil)
 			}
 			if err == nil && !e.Allowed {
-				return reworded{commandEnded(1), "the connection is refused"}
+				return exit.Reword(exit.Status(1), "the connection is refused")
 			}
 			return err
 		}),

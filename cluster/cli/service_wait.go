@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 )
@@ -36,5 +37,5 @@ func (w serviceWait) until(ctx context.Context, c *client.Client, log io.Writer,
 		ctx, cancel = context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 	}
-	return deploy.WaitServices(ctx, c, goals, printEvents(log))
+	return deploy.WaitServices(ctx, c, goals, display.Events(log))
 }

@@ -18,6 +18,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/connpool"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/cmdline"
 	"github.com/ciaocloud/ciao/internal/lineedit"
@@ -119,7 +121,7 @@ func (sh *shell) interact(ctx context.Context) error {
 		editor.Out = sh.streams.Out
 	}
 	editor.Plain = !terminal.Interactive(editor.Out) || os.Getenv("TERM") == "dumb"
-	tell(editor.Out, `ciao %s. Type "help" for the commands, and "exit" or Ctrl-D to leave.`, sh.version)
+	display.Tell(editor.Out, `ciao %s. Type "help" for the commands, and "exit" or Ctrl-D to leave.`, sh.version)
 	var p prompt
 	for ctx.Err() == nil {
 		if done, err := sh.step(ctx, editor, &p); done {
@@ -198,7 +200,7 @@ func (sh *shell) runScript(ctx context.Context) error {
 			if in.read.Load() {
 				message += " (in a script, standard input is empty; give the command a file or a here-document)"
 			}
-			return reworded{commandEnded(terminal.ExitCode(err, exitCode)), message}
+			return exit.Reword(exit.Status(exit.Code(err)), message)
 		}
 	}
 }

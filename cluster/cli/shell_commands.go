@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/lineedit"
@@ -94,7 +95,7 @@ func (sh *shell) exit() *cli.Command {
 				return terminal.Usage("the exit code must be a number from 0 to 255")
 			}
 			sh.exited = true
-			return terminal.Silent(commandEnded(code))
+			return terminal.Silent(exit.Status(code))
 		},
 	}
 }

@@ -5,11 +5,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/cmdline"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/lineedit"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -35,7 +37,7 @@ func (sh *shell) openHistory() *lineedit.History {
 
 func (sh *shell) warnOfHistory(err error) {
 	if err != nil {
-		tell(sh.streams.Err, "warning: the history of this shell is not saved: %v", err)
+		display.Tell(sh.streams.Err, "warning: the history of this shell is not saved: %v", err)
 	}
 }
 
@@ -44,7 +46,7 @@ func (sh *shell) warnOfHistory(err error) {
 func (sh *shell) record(history *lineedit.History, command cmdline.Command) {
 	line := command.Text
 	if strings.Contains(line, "\n") {
-		line = strings.Join(namesOf(command.Words, quoteOnOneLine), " ")
+		line = strings.Join(lists.Map(command.Words, quoteOnOneLine), " ")
 	}
 	history.Remember(line)
 	words := withoutProgram(command.Words)

@@ -1,8 +1,5 @@
 package cli
 
-// This file has the commands of valsov/orchestrator's client: start FILE, stop ID, get ID, list and
-// list-nodes. They exist only in the shell. A task is an instance.
-
 import (
 	"context"
 	"errors"
@@ -14,6 +11,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
@@ -21,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/internal/foreign"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/filekind"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -92,8 +92,8 @@ func (s *session) startFile() *cli.Command {
 ids and data, and nothing is deleted.`,
 		Flags: wait.flags(),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			files, err := interruptible(ctx, func() (*config.Files, error) {
-				files := &config.Files{Notify: notes(streams.Err)}
+			files, err := terminal.Interruptible(ctx, func() (*config.Files, error) {
+				files := &config.Files{Notify: terminal.Notes(streams.Err)}
 				return files, readFiles(files, unique(args), streams.In)
 			})
 			if err != nil {
@@ -106,8 +106,8 @@ ids and data, and nothing is deleted.`,
 				return terminal.Usage("%s has no instances to start; use `create workload FILE`, and then `create instance WORKLOAD`",
 					terminal.FileTitle(args[0]))
 			}
-			tenant, err := actingTenant(ctx, c, nil)
-			if terminal.ExitCode(err, exitCode) == terminal.ExitUsage {
+			tenant, err := nouns.ActingTenant(ctx, c)
+			if exit.Code(err) == terminal.ExitUsage {
 				return fmt.Errorf("%w, and `use tenant NAME` selects one", err)
 			} else if err != nil {
 				return err
@@ -144,7 +144,7 @@ func startAgain(ctx context.Context, c *client.Client, existing []api.Instance, 
 	if _, err := wait.until(ctx, c, streams, "stopped", stopping, client.Inactive); err != nil {
 		return nil, err
 	}
-	return eachInstance(ctx, c, namesOf(existing, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstanceWithData)
+	return eachInstance(ctx, c, lists.Map(existing, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstanceWithData)
 }
 
 // usedNode is what a tenant knows of a node. The fields are named as in api.Node.
@@ -182,7 +182,7 @@ func usedNodes(ctx context.Context, c *client.Client, _ []string, streams termin
 		return nil, err
 	}
 	own = slices.DeleteFunc(own, func(i api.Instance) bool { return i.Node == "" })
-	ids := unique(namesOf(own, func(i api.Instance) string { return i.Node }))
+	ids := unique(lists.Map(own, func(i api.Instance) string { return i.Node }))
 	names, _ := c.Names(ctx, ids) // older controllers have none
 	used, index := make([]usedNode, len(ids)), map[string]int{}
 	for n, id := range ids {
@@ -195,6 +195,6 @@ func usedNodes(ctx context.Context, c *client.Client, _ []string, streams termin
 		}
 	}
 	sorting.Sort(used, nouns.ByName(func(n usedNode) string { return n.Hostname }))
-	tell(streams.Err, "Showing the nodes that your instances are on; only operators see all nodes and their load.")
+	display.Tell(streams.Err, "Showing the nodes that your instances are on; only operators see all nodes and their load.")
 	return used, nil
 }

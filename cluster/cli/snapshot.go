@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -33,15 +34,17 @@ func (w *waitFlags) longFlags() []cli.Flag {
 	return []cli.Flag{w.flags()[0], w.limit(24*time.Hour, "longest `TIME` to wait")}
 }
 
-// copying shows why a copy waits, or its progress. A reason that does not fit on the progress line
-// is also printed in full, so that its remedy is not cut off.
-func (p *progress) copying(reason string, step cluster.CopyProgress) {
+// showCopy returns a function that shows why a copy waits, or its progress. A reason that does not
+// fit on the progress line is also printed in full, so that its remedy is not cut off.
+func showCopy(p *display.Progress) func(reason string, step cluster.CopyProgress) {
 	const width = 79
-	if len(reason) > width {
-		p.announce("note", reason)
-	}
-	if p.out != nil {
-		p.draw("%.*s", width, terminal.Printable(cmp.Or(reason, nouns.ProgressText(step), "waiting")))
+	return func(reason string, step cluster.CopyProgress) {
+		if len(reason) > width {
+			p.Announce("note", reason)
+		}
+		if p.Visible() {
+			p.Draw("%.*s", width, terminal.Printable(cmp.Or(reason, nouns.ProgressText(step), "waiting")))
+		}
 	}
 }
 
@@ -59,14 +62,14 @@ func (s *session) createSnapshot() *cli.Command {
 			if request.Name = strings.Join(args, ""); (request.Instance == "") == (request.Volume == "") {
 				return api.Snapshot{}, terminal.Usage("give either --instance or --volume")
 			}
-			line := newProgress(streams.Err)
-			defer line.end()
+			line := display.NewProgress(streams.Err)
+			defer line.End()
 			created, err := c.CreateSnapshot(ctx, request)
 			if err != nil && request.Instance != "" {
 				return created, instances.hint(ctx, c, request.Instance, err)
 			}
 			return settled(ctx, wait, created, volumes.hint(ctx, c, request.Volume, err), func(ctx context.Context) (api.Snapshot, error) {
-				return c.AwaitSnapshot(ctx, created, line.copying)
+				return c.AwaitSnapshot(ctx, created, showCopy(line))
 			})
 		}),
 	})
@@ -104,7 +107,7 @@ func (s *session) rollbackData(of *noun, example string, begin func(*client.Clie
 
 func warnOf(streams terminal.Streams, r api.Restore) {
 	for _, warning := range r.Warnings {
-		tell(streams.Err, "warning: %s", terminal.Printable(warning))
+		display.Tell(streams.Err, "warning: %s", terminal.Printable(warning))
 	}
 }
 
@@ -113,9 +116,9 @@ func warnOf(streams terminal.Streams, r api.Restore) {
 func (w *waitFlags) restored(ctx context.Context, c *client.Client, streams terminal.Streams, id string) (api.Restore, error) {
 	r, err := c.Restore(ctx, id)
 	r, err = settled(ctx, *w, r, err, func(ctx context.Context) (api.Restore, error) {
-		line := newProgress(streams.Err)
-		defer line.end()
-		return c.AwaitRestore(ctx, id, line.copying)
+		line := display.NewProgress(streams.Err)
+		defer line.End()
+		return c.AwaitRestore(ctx, id, showCopy(line))
 	})
 	warnOf(streams, r)
 	if err != nil || !w.wait {

@@ -39,7 +39,7 @@ func (s *session) createSSHKey() *cli.Command {
 			if name == "" && !stdin && s.templateIsFile() {
 				name, s.output.Template = s.output.Template, ""
 			}
-			content, err := interruptible(ctx, func() (string, error) { return keyfile.Read(name, stdin, streams.In) })
+			content, err := terminal.Interruptible(ctx, func() (string, error) { return keyfile.Read(name, stdin, streams.In) })
 			if err != nil {
 				return created, err
 			}

@@ -7,6 +7,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -14,8 +16,8 @@ import (
 
 // Exit codes of `ciao status`. They differ from those of a failure to ask.
 const (
-	exitWarnings commandEnded = 10
-	exitErrors   commandEnded = 11
+	exitWarnings exit.Status = 10
+	exitErrors   exit.Status = 11
 )
 
 func (s *session) status() *cli.Command {
@@ -61,7 +63,7 @@ func (s *session) writeStatus(ctx context.Context, c *client.Client, streams ter
 		err = terminal.List(streams.Out, s.output, status.Items, nouns.StatusColumns(s.commandLine(), caller.Operator && c.ActsFor() == ""))
 	}
 	if more := status.Errors + status.Warnings - len(status.Items); more > 0 {
-		tell(streams.Err, "and %d more; raise --limit", more)
+		display.Tell(streams.Err, "and %d more; raise --limit", more)
 	}
 	return err
 }

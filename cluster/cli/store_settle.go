@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -59,7 +60,7 @@ func awaitSettlement(ctx context.Context, c *client.Client, progress io.Writer) 
 			return plan, fmt.Errorf("%w: %s; see `ciao list nodes`, and try again", cluster.ErrTimeout, plan.Waiting)
 		case plan.Waiting != told:
 			told = plan.Waiting
-			tell(progress, "waiting, because %s", terminal.Printable(told))
+			display.Tell(progress, "waiting, because %s", terminal.Printable(told))
 		}
 		if err := wait.Sleep(ctx, time.Second); err != nil {
 			return plan, err

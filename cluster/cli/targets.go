@@ -4,17 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/composecmd"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
+	"github.com/ciaocloud/ciao/internal/lists"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // targets are the arguments of commands that accept a service, or also a job, in place of an
@@ -34,10 +37,10 @@ func (targets) asOperator() bool { return false }
 func (t targets) names(ctx context.Context, c *client.Client) ([]string, error) {
 	names, err := instances.names(ctx, c)
 	all, _ := c.Services(ctx)
-	names = append(names, namesOf(all, func(s api.Service) string { return s.Name })...)
+	names = append(names, lists.Map(all, func(s api.Service) string { return s.Name })...)
 	if t.jobs {
 		all, _ := c.Jobs(ctx)
-		names = append(names, namesOf(all, func(j api.Job) string { return j.Name })...)
+		names = append(names, lists.Map(all, func(j api.Job) string { return j.Name })...)
 	}
 	return unique(names), err
 }
@@ -114,7 +117,7 @@ func (s *session) localIdentity(ctx context.Context) (id compose.Identity, err e
 	if options.WorkingDir, err = s.host.Getwd(); err != nil {
 		return id, err
 	}
-	return interruptible(ctx, func() (compose.Identity, error) { return compose.Identify(ctx, options) })
+	return terminal.Interruptible(ctx, func() (compose.Identity, error) { return compose.Identify(ctx, options) })
 }
 
 // localProject returns the Compose project of the working directory, or nil if there is none or it
@@ -124,7 +127,7 @@ func (s *session) localProject(ctx context.Context, c *client.Client) *project.P
 	if err != nil {
 		return nil
 	}
-	p, err := (&composer{session: s}).find(ctx, c, id, io.Discard)
+	p, err := composecmd.Find(ctx, c, id)
 	if err != nil || p.CheckDirectory() != nil {
 		return nil
 	}
@@ -156,7 +159,7 @@ func (t target) logSource() (logmerge.Source, error) {
 	case t.service != nil:
 		return logmerge.Service(t.service.ID), nil
 	case len(t.job.Runs) == 0:
-		return nil, conflict("job %s has not run yet; `ciao start job %[1]s` runs it", t.job.Name)
+		return nil, exit.Conflict("job %s has not run yet; `ciao start job %[1]s` runs it", t.job.Name)
 	}
 	return logmerge.Run(t.job.ID, t.job.Runs[len(t.job.Runs)-1].Number), nil
 }

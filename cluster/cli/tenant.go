@@ -83,21 +83,3 @@ func (s *session) updateTenant() *cli.Command {
 		},
 	})
 }
-
-// actingTenant is the tenant that was named, or that the client acts for, or the only one there is.
-func actingTenant(ctx context.Context, c *client.Client, args []string) (string, error) {
-	if len(args) == 1 {
-		return args[0], nil
-	}
-	if tenant := c.ActsFor(); tenant != "" {
-		return tenant, nil
-	}
-	known, err := c.Tenants(ctx)
-	if err != nil {
-		return "", err
-	}
-	if len(known) != 1 {
-		return "", terminal.Usage("say which tenant: you may act for %d; `ciao list tenants` shows them", len(known))
-	}
-	return known[0].ID, nil
-}

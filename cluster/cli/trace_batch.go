@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/intel"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/starttimes"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -82,7 +83,7 @@ their standard deviations, by the clocks of several machines.`,
 			}
 			times, err := starttimes.Measure(ctx, c, args[0], batch)
 			if err == nil && times.Measured == 0 {
-				err = conflict("no instance of %q is active after its first start with a trace; wait for them, or create a new batch", args[0])
+				err = exit.Conflict("no instance of %q is active after its first start with a trace; wait for them, or create a new batch", args[0])
 			}
 			return times, err
 		}),

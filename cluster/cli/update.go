@@ -32,7 +32,11 @@ func (s *session) listQuotas() *cli.Command {
 		Flags:        []cli.Flag{&cli.BoolFlag{Name: "all", Destination: &all, Usage: "include the limits on stored resources"}},
 		BashComplete: s.complete(tenants),
 		Action: listed(s, user, quotaColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) ([]api.QuotaItem, error) {
-			tenant, err := actingTenant(ctx, c, args)
+			acting := c
+			if len(args) == 1 {
+				acting = c.ForTenant(args[0])
+			}
+			tenant, err := nouns.ActingTenant(ctx, acting)
 			if err != nil {
 				return nil, err
 			}

@@ -11,8 +11,10 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -52,7 +54,7 @@ func forUser(c *client.Client, ref string) *client.Client {
 // roleFlag returns --role, which accepts the roles and more.
 func roleFlag(role *cluster.Role, usage string, more ...cluster.Role) cli.Flag {
 	return &cli.StringFlag{Name: "role", Usage: usage, Destination: (*string)(role), Action: func(_ *cli.Context, value string) error {
-		known := namesOf(append(cluster.Roles(), more...), func(r cluster.Role) string { return string(r) })
+		known := lists.Map(append(cluster.Roles(), more...), func(r cluster.Role) string { return string(r) })
 		if !slices.Contains(known, value) {
 			return terminal.Usage("--role: %q is not a role; use one of %s", value, strings.Join(known, ", "))
 		}
@@ -162,8 +164,8 @@ func (s *session) showInvitation(streams terminal.Streams, invited api.User) err
 }
 
 func tellOfWebURL(w io.Writer) {
-	tell(w, "note: the cluster file has no web.url, so replace WEB-URL with the address of the web UI.")
-	tell(w, "If there is none yet, an operator sets web.listen and web.url, and starts `ciao run web`.")
+	display.Tell(w, "note: the cluster file has no web.url, so replace WEB-URL with the address of the web UI.")
+	display.Tell(w, "If there is none yet, an operator sets web.listen and web.url, and starts `ciao run web`.")
 }
 
 var callerColumns = terminal.Columns("name, role, credential, expires, cluster", map[string]func(api.Caller) string{

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -98,7 +99,7 @@ func (w *waitFlags) until(ctx context.Context, c *client.Client, streams termina
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	line := newCount(streams.Err, goal, instances)
-	defer line.end()
+	defer line.End()
 	return c.Wait(ctx, instances, reached, line.see)
 }
 
@@ -117,13 +118,13 @@ const unready cluster.State = "not ready"
 
 // count counts instances by state while they are waited for.
 type count struct {
-	*progress
+	*display.Progress
 	goal   string
 	states map[string]cluster.State
 }
 
 func newCount(out io.Writer, goal string, instances []api.Instance) *count {
-	c := &count{progress: newProgress(out), goal: goal, states: make(map[string]cluster.State, len(instances))}
+	c := &count{Progress: display.NewProgress(out), goal: goal, states: make(map[string]cluster.State, len(instances))}
 	for _, instance := range instances {
 		c.states[instance.ID] = instance.State
 	}
@@ -133,7 +134,7 @@ func newCount(out io.Writer, goal string, instances []api.Instance) *count {
 
 func (c *count) see(instance api.Instance) {
 	if instance.State == cluster.Starting && (instance.Cause == cluster.CauseGrant || instance.Cause == cluster.CauseDisk) {
-		c.announce(instance.Name, instance.Reason)
+		c.Announce(instance.Name, instance.Reason)
 	}
 	c.states[instance.ID] = instance.State
 	if instance.Unready != "" {
@@ -143,18 +144,18 @@ func (c *count) see(instance api.Instance) {
 }
 
 func (c *count) show() {
-	if !c.due() {
+	if !c.Due() {
 		return
 	}
 	numbers := make(map[cluster.State]int)
 	for _, state := range c.states {
 		numbers[state]++
 	}
-	line := fmt.Sprintf("waiting for %s to be %s:", plural(len(c.states), "instance"), c.goal)
+	line := fmt.Sprintf("waiting for %s to be %s:", display.Plural(len(c.states), "instance"), c.goal)
 	for _, state := range append(cluster.States(), unready) {
 		if numbers[state] > 0 {
 			line += fmt.Sprintf(" %d %s", numbers[state], state)
 		}
 	}
-	c.draw("%s", line)
+	c.Draw("%s", line)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
@@ -47,8 +48,8 @@ func (s *session) createWorkload() *cli.Command {
 			}
 			var files []config.Workload
 			for _, name := range unique(args) {
-				file, err := interruptible(run.Context, func() (*config.Files, error) {
-					file := &config.Files{OnlyWorkloads: true, Notify: notes(run.App.ErrWriter)}
+				file, err := terminal.Interruptible(run.Context, func() (*config.Files, error) {
+					file := &config.Files{OnlyWorkloads: true, Notify: terminal.Notes(run.App.ErrWriter)}
 					return file, readFiles(file, []string{name}, run.App.Reader)
 				})
 				if err != nil {
@@ -60,7 +61,7 @@ func (s *session) createWorkload() *cli.Command {
 				if s.output.Template != "" {
 					return terminal.Usage("--dry-run prints a file, so it takes no template; remove -f")
 				}
-				return printManifest(run.App.Writer, s.output.Format, config.Manifest{Workloads: files})
+				return display.Manifest(run.App.Writer, s.output.Format, config.Manifest{Workloads: files})
 			}
 			operator := files[0].Visibility == cluster.Public
 			if slices.ContainsFunc(files, func(w config.Workload) bool { return (w.Visibility == cluster.Public) != operator }) {

@@ -82,3 +82,13 @@ func written(name string) string {
 	}
 	return "--" + name
 }
+
+// IgnoredFlags accepts flags of other tools that request the default behavior. Each argument is a
+// long name, optionally followed by a short one.
+func IgnoredFlags(all ...string) (flags []cli.Flag) {
+	for _, names := range all {
+		words := strings.Fields(names)
+		flags = append(flags, &cli.BoolFlag{Name: words[0], Aliases: words[1:], Hidden: true})
+	}
+	return flags
+}

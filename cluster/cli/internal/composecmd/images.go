@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
@@ -54,11 +55,11 @@ func (m *composer) onImages(f *imageFlags, do func(context.Context, *project.Pro
 		if err != nil {
 			return err
 		}
-		files, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+		files, err := terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 		if err != nil {
 			return err
 		}
-		return m.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
+		return m.Connected(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 			log := streams.Err
 			if f.quiet {
 				log = io.Discard
@@ -70,7 +71,7 @@ func (m *composer) onImages(f *imageFlags, do func(context.Context, *project.Pro
 			if err != nil {
 				return err
 			}
-			return do(ctx, p, files, supply.Options{Progress: log, Meter: newProgress(log)})
+			return do(ctx, p, files, supply.Options{Progress: log, Meter: display.NewProgress(log)})
 		})(run)
 	}
 }
@@ -82,7 +83,7 @@ func (m *composer) pull() *cli.Command {
 		Name: "pull", ArgsUsage: "[SERVICE…]", Usage: "Pull the images of services; the next up replaces those that have changed",
 		Category:  imagesHelpLine,
 		UsageText: "  ciao compose pull && ciao compose up -d",
-		Flags: slices.Concat(shared.flags("include-deps"), ignoredFlags("ignore-buildable", "parallel", "no-parallel"), []cli.Flag{
+		Flags: slices.Concat(shared.flags("include-deps"), terminal.IgnoredFlags("ignore-buildable", "parallel", "no-parallel"), []cli.Flag{
 			&cli.BoolFlag{Name: "ignore-pull-failures", Destination: &o.IgnoreFailures, Usage: "exit with 0 even if an image cannot be pulled"},
 		}),
 		BashComplete: m.completeFromFiles,
@@ -101,7 +102,7 @@ func (m *composer) build() *cli.Command {
 		Name: "build", ArgsUsage: "[SERVICE…]", Usage: "Build and upload the images of services; the next up uses them",
 		Category:  imagesHelpLine,
 		UsageText: "  ciao compose build --pull web && ciao compose up -d",
-		Flags: slices.Concat(shared.flags("with-dependencies"), ignoredFlags("force-rm", "parallel", "compress"), []cli.Flag{
+		Flags: slices.Concat(shared.flags("with-dependencies"), terminal.IgnoredFlags("force-rm", "parallel", "compress"), []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "build-arg", Usage: "set the build argument `NAME[=VALUE]`; may be repeated"}, &arguments),
 			&cli.BoolFlag{Name: "no-cache", Destination: &noCache, Usage: "do not use the build cache"},
 			&cli.BoolFlag{Name: "pull", Destination: &pull, Usage: "pull newer versions of the base images"},
@@ -123,7 +124,7 @@ func (m *composer) build() *cli.Command {
 				return err
 			}
 			if len(changes) == 0 {
-				notes(options.Progress)("none of these services has a build")
+				display.Note(options.Progress, "none of these services has a build")
 			}
 			for _, change := range changes {
 				result := "uploaded; the next up uses it"

@@ -1,4 +1,4 @@
-package cli
+package remote
 
 import (
 	"context"
@@ -14,25 +14,26 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// environmentFlags are --env and --env-file.
-type environmentFlags struct{ variables, files []string }
+// Environment are --env and --env-file.
+type Environment struct{ Variables, Files []string }
 
-func (e *environmentFlags) flags() []cli.Flag {
+// Flags returns the two flags.
+func (e *Environment) Flags() []cli.Flag {
 	return []cli.Flag{
-		terminal.Repeated(&cli.StringFlag{Name: "env", Usage: "set the variable `NAME[=VALUE]`; may be repeated"}, &e.variables),
-		terminal.Repeated(&cli.StringFlag{Name: "env-file", TakesFile: true, Usage: "read NAME=VALUE lines from `FILE`; may be repeated"}, &e.files),
+		terminal.Repeated(&cli.StringFlag{Name: "env", Usage: "set the variable `NAME[=VALUE]`; may be repeated"}, &e.Variables),
+		terminal.Repeated(&cli.StringFlag{Name: "env-file", TakesFile: true, Usage: "read NAME=VALUE lines from `FILE`; may be repeated"}, &e.Files),
 	}
 }
 
-// read returns the variables. Later ones override earlier ones, and --env overrides all files. A
+// Read returns the variables. Later ones override earlier ones, and --env overrides all files. A
 // name without a value takes it from the caller's environment.
-func (e *environmentFlags) read(ctx context.Context) (map[string]string, error) {
+func (e *Environment) Read(ctx context.Context) (map[string]string, error) {
 	all := map[string]string{}
-	for n, name := range e.files {
+	for n, name := range e.Files {
 		if name == "" {
 			return nil, terminal.Usage("--env-file is empty; name a file, or omit it")
 		}
-		variables, err := interruptible(ctx, func() ([]config.Variable, error) { return config.LoadEnvFile(name) })
+		variables, err := terminal.Interruptible(ctx, func() ([]config.Variable, error) { return config.LoadEnvFile(name) })
 		if err != nil {
 			return nil, cluster.Wrap(host.WithoutFileName(err), "env file %d", n+1)
 		}
@@ -40,7 +41,7 @@ func (e *environmentFlags) read(ctx context.Context) (map[string]string, error) 
 			all[v.Name] = v.Value
 		}
 	}
-	for _, variable := range e.variables {
+	for _, variable := range e.Variables {
 		name, value, set := strings.Cut(variable, "=")
 		if !set {
 			value, set = os.LookupEnv(name)

@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"bytes"
@@ -12,6 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/logview"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
@@ -35,7 +38,7 @@ func (m *composer) up() *cli.Command {
 		Name: "up", ArgsUsage: "[SERVICE…]", Usage: "Create or update the project's services, and wait for them",
 		UsageText: "  ciao compose up --build --wait web   # --wait also fails if the port of a route does not answer",
 		Category:  upHelpLine,
-		Flags: append(ignoredFlags("detach d", "no-color", "quiet-pull", "yes y"),
+		Flags: append(terminal.IgnoredFlags("detach d", "no-color", "quiet-pull", "yes y"),
 			&cli.BoolFlag{Name: "build", Destination: &o.Supply.Build, Usage: "build images even if they have been uploaded"},
 			&cli.BoolFlag{Name: "no-build", Destination: &o.Supply.NoBuild, Usage: "never build an image"},
 			&cli.BoolFlag{Name: "wait", Destination: &o.Strict, Hidden: true, Usage: "also fail if the port of a route does not answer"},
@@ -57,8 +60,8 @@ func (m *composer) up() *cli.Command {
 			&cli.BoolFlag{Name: "dry-run", Destination: &o.DryRun, Usage: "run all checks and list what would change"},
 			&cli.BoolFlag{Name: "force", Destination: &o.Force, Usage: "allow an update to discard, hide or detach data"},
 			&cli.BoolFlag{Name: "take-over", Destination: &o.TakeOver, Usage: "take over resources of another project or directory"},
-			waitTimeoutFlag(&o.Timeout), m.output.FormatFlag()),
-		Before:       func(*cli.Context) error { return m.output.Check() },
+			waitTimeoutFlag(&o.Timeout), m.Output.FormatFlag()),
+		Before:       func(*cli.Context) error { return m.Output.Check() },
 		BashComplete: m.completeFromFiles,
 		Action: func(run *cli.Context) error {
 			if err := o.check(run.Bool("detach") || o.Strict); err != nil {
@@ -116,14 +119,14 @@ func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
 	if from := o.Abort.CodeFrom; from != "" && !slices.ContainsFunc(files.Files.Services, func(s config.Service) bool { return s.Aliases[0] == from }) {
 		return terminal.Usage("--exit-code-from %q: this command starts no such service", from)
 	}
-	return m.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
+	return m.Connected(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 		p, err := m.find(ctx, c, files.Identity, streams.Err)
 		if err != nil {
 			return err
 		}
-		o.Services, o.Supply.Progress, o.Supply.Meter = chosen, streams.Err, newProgress(streams.Err)
+		o.Services, o.Supply.Progress, o.Supply.Meter = chosen, streams.Err, display.NewProgress(streams.Err)
 		o.Scaled = len(o.scale) > 0
-		o.Hint = func(workload string, err error) error { return workloads.hint(ctx, p.Client, workload, err) }
+		o.Hint = func(workload string, err error) error { return m.Hint(ctx, p.Client, "workload", workload, err) }
 		if o.Abort.Enabled() && !o.DryRun {
 			return upAttached(ctx, p, files, o.UpOptions, streams)
 		}
@@ -138,8 +141,8 @@ func (m *composer) upAndPrint(ctx context.Context, p *project.Project, files *co
 	switch outcome, err := source.Up(ctx, p, files, o); {
 	case err != nil:
 		return err
-	case o.DryRun || m.output.Format != "table":
-		return printPlan(streams.Out, outcome.Plan, m.output, o.DryRun)
+	case o.DryRun || m.Output.Format != "table":
+		return display.Plan(streams.Out, outcome.Plan, *m.Output, o.DryRun)
 	default:
 		return terminal.List(streams.Out, terminal.Output{Format: "table"}, outcome.Services, outcomeColumns)
 	}
@@ -152,16 +155,16 @@ func upAttached(ctx context.Context, p *project.Project, files *compose.Project,
 	var warnings bytes.Buffer // up writes to streams.Err meanwhile
 	go func() {
 		logs := logmerge.Options{Logs: client.Logs{Follow: true, Tail: -1, Since: since}, End: end}
-		printed <- mergeLogs(ctx, p.Client, []logmerge.Source{output}, logs, terminal.Streams{Out: streams.Out, Err: &warnings})
+		printed <- logview.Merge(ctx, p.Client, []logmerge.Source{output}, logs, terminal.Streams{Out: streams.Out, Err: &warnings})
 	}()
 	outcome, err := source.Up(ctx, p, files, o)
 	close(end)
 	if failure := <-printed; failure != nil && ctx.Err() == nil {
-		tell(&warnings, "warning: %v", failure)
+		display.Tell(&warnings, "warning: %v", failure)
 	}
 	fmt.Fprint(streams.Err, &warnings)
 	if err == nil && outcome.ExitCode != 0 {
-		return terminal.Silent(commandEnded(outcome.ExitCode))
+		return terminal.Silent(exit.Status(outcome.ExitCode))
 	}
 	return err
 }
@@ -186,4 +189,10 @@ func setCounts(files *config.Files, scale []string) error {
 		}
 	}
 	return nil
+}
+
+// Up runs `ciao compose up` with the given files.
+func (s Session) Up(run *cli.Context, files []string, o project.UpOptions) error {
+	m := &composer{Session: s, flags: compose.Options{Files: files}}
+	return m.runUp(run, nil, upOptions{UpOptions: o})
 }

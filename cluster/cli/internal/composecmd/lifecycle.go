@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"context"
@@ -9,9 +9,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -38,7 +41,7 @@ func (m *composer) onExisting(verb, usage string, flags []cli.Flag, do servicesA
 		case len(p.Services) == 0 && m.onlyName():
 			return p.NotUp()
 		case len(selected) == 0:
-			notes(streams.Err)("there is no container to " + verb + "; `ciao compose up` creates them")
+			display.Note(streams.Err, "there is no container to "+verb+"; `ciao compose up` creates them")
 			return nil
 		}
 		return do(ctx, p, selected, streams)
@@ -56,8 +59,8 @@ func (m *composer) onAny(verb, usage string, flags []cli.Flag, strict bool, do s
 		return m.inProfiles(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) error {
 			names := args
 			if !strict {
-				names = where(args, func(name string) bool {
-					return slices.Contains(namesOf(p.Services, composeName), name) || !m.declares(run, name)
+				names = lists.Filter(args, func(name string) bool {
+					return slices.Contains(lists.Map(p.Services, nouns.LocalName), name) || !m.declares(run, name)
 				})
 			}
 			selected, err := p.Select(names)
@@ -98,7 +101,7 @@ func (m *composer) stop() *cli.Command {
 
 func (m *composer) start() *cli.Command {
 	var timeout time.Duration
-	flags := append(ignoredFlags("wait"), waitTimeoutFlag(&timeout))
+	flags := append(terminal.IgnoredFlags("wait"), waitTimeoutFlag(&timeout))
 	const usage = "Start stopped or failed services, and wait for them"
 	command := m.onServices("start", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		return p.Start(ctx, selected, timeout)
@@ -111,11 +114,12 @@ func (m *composer) restart() *cli.Command {
 	var o project.RestartOptions
 	flags := []cli.Flag{
 		&cli.BoolFlag{Name: "pull", Destination: &o.Pull, Usage: "pull the images again, and replace the instances"},
-		forceFlag(&o.Force), waitTimeoutFlag(&o.Timeout),
+		&cli.BoolFlag{Name: "force", Destination: &o.Force, Usage: "allow discarding data that is on no volume, such as a VM's root disk"},
+		waitTimeoutFlag(&o.Timeout),
 	}
 	command := m.onExisting("restart", "Restart services with their current mounted files, and wait for them", flags,
 		func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
-			o.Incidental, o.Supply.Progress, o.Supply.Meter = m.onlyName(), streams.Err, newProgress(streams.Err)
+			o.Incidental, o.Supply.Progress, o.Supply.Meter = m.onlyName(), streams.Err, display.NewProgress(streams.Err)
 			return p.Restart(ctx, selected, o)
 		})
 	command.Before = func(run *cli.Context) error {
@@ -125,7 +129,7 @@ func (m *composer) restart() *cli.Command {
 				return nil, err
 			}
 			options.NoDeps = true
-			files, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+			files, err := terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 			if errors.Is(err, compose.ErrNoFile) {
 				return nil, nil
 			}

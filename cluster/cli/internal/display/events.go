@@ -1,4 +1,4 @@
-package cli
+package display
 
 import (
 	"fmt"
@@ -18,29 +18,29 @@ import (
 // maxFollowed is the most services whose every step is printed.
 const maxFollowed = 20
 
-// printEvents returns an observer that prints the events of package deploy.
-func printEvents(log io.Writer) deploy.Observer {
+// Events returns an observer that prints the events of package deploy.
+func Events(log io.Writer) deploy.Observer {
 	var awaited int
-	var line *progress
+	var line *Progress
 	var ready map[string]bool
 	return func(event deploy.Event) {
 		switch e := event.(type) {
 		case deploy.Note:
-			notes(log)(e.Text)
+			Note(log, e.Text)
 		case deploy.Warning:
-			warn(log, e.Text)
+			Warn(log, e.Text)
 		case deploy.RouteAwaited:
 			fmt.Fprintln(log, terminal.Printable(nouns.RouteStatus(e.Route)))
 		case deploy.RouteReported:
 			printRoute(log, e.Route)
 		case deploy.WaitStarted:
-			awaited, line, ready = e.Services, newProgress(log), map[string]bool{}
+			awaited, line, ready = e.Services, NewProgress(log), map[string]bool{}
 		case deploy.WaitEnded:
-			line.end()
+			line.End()
 		case deploy.ServiceChanged:
 			s := e.Service
 			if c := s.Attention; c != nil && c.Cause == cluster.CauseImage && s.State == api.ServiceReady {
-				warn(log, s.Name+": "+c.Summary)
+				Warn(log, s.Name+": "+c.Summary)
 			}
 			if awaited <= maxFollowed {
 				fmt.Fprintf(log, "%s: %s\n", s.Name, terminal.Escape(s.Status()))
@@ -49,31 +49,18 @@ func printEvents(log io.Writer) deploy.Observer {
 			if s.State == api.ServiceReady || s.State == api.ServiceEnded {
 				ready[s.ID] = true
 			}
-			if line.due() {
-				line.draw("waiting for %s: %d ready", plural(awaited, "service"), len(ready))
+			if line.Due() {
+				line.Draw("waiting for %s: %d ready", Plural(awaited, "service"), len(ready))
 			}
 		}
 	}
-}
-
-func warn(log io.Writer, warnings ...string) {
-	for _, text := range warnings {
-		fmt.Fprintln(log, "warning:", terminal.Printable(text))
-	}
-}
-
-func printExposure(log io.Writer, e deploy.Exposure) {
-	for _, text := range e.Notes {
-		notes(log)(text)
-	}
-	warn(log, e.Warnings...)
 }
 
 // printRoute prints the state of a route. The controller cannot know whether singlevm forwards this
 // machine's localhost to the ingress.
 func printRoute(log io.Writer, r api.Route) {
 	if cluster.IsLocalHost(r.Host) && host.SinglevmLacksIngress(os.Getenv(client.EnvController), os.DirFS("/")) {
-		warn(log, fmt.Sprintf("%s is not served yet; run `%s setup --ingress`", r.URL, hint.Sudo(hint.Program("singlevm"))))
+		Warn(log, fmt.Sprintf("%s is not served yet; run `%s setup --ingress`", r.URL, hint.Sudo(hint.Program("singlevm"))))
 		return
 	}
 	if r.Attention != nil {

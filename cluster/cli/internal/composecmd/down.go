@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
@@ -29,7 +30,7 @@ that are no longer in the files.`,
 				Usage: "also delete the declared volumes, with their data, and secrets"},
 			&cli.BoolFlag{Name: "folder-volumes", Destination: &o.FolderVolumes, Usage: "also delete what services wrote to mounted folders"},
 			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.Orphans, Usage: "with -v, discard VOLUME data of services not in the files"},
-			m.purgeFlag(),
+			m.Purge(),
 			graceFlag(&o.Grace),
 			&cli.StringFlag{Name: "rmi", Destination: &images, Usage: "also delete the project's uploads; `WHICH` is local or all"},
 		},
@@ -44,11 +45,11 @@ that are no longer in the files.`,
 					return err
 				}
 				o.Files, o.Incidental, o.Partial, o.Uploads = m.outline(run), m.onlyName(), len(args) > 0, images != ""
-				if _, err := interruptible(ctx, func() (any, error) { return nil, supply.CompleteOutline(ctx, p.Client, o.Files) }); err != nil {
+				if _, err := terminal.Interruptible(ctx, func() (any, error) { return nil, supply.CompleteOutline(ctx, p.Client, o.Files) }); err != nil {
 					return err
 				}
 				if err = source.Down(ctx, p.PlanDown(selected, o)); errors.Is(err, context.Canceled) {
-					return reworded{err, "interrupted; the same command continues from here"}
+					return exit.Reword(err, "interrupted; the same command continues from here")
 				}
 				return err
 			})(run)

@@ -1,25 +1,9 @@
-package cli
+package logview
 
 import (
 	"testing"
 	"time"
 )
-
-func TestSplitRemote(t *testing.T) {
-	for _, test := range []struct{ arg, system, instance, path string }{
-		{"web:/a:b", "linux", "web", "/a:b"},
-		{"c:/a", "linux", "c", "/a"},
-		{`C:\a`, "windows", "", `C:\a`},
-		{`\\?\C:\a`, "windows", "", `\\?\C:\a`},
-		{"db:a", "windows", "db", "a"},
-		{"./a:b", "linux", "", "./a:b"},
-		{"-", "linux", "", "-"},
-	} {
-		if instance, path := splitRemote(test.arg, test.system); instance != test.instance || path != test.path {
-			t.Errorf("%s on %s is %q and %q", test.arg, test.system, instance, path)
-		}
-	}
-}
 
 func TestParseSince(t *testing.T) {
 	now := time.Date(2026, 3, 10, 12, 0, 0, 0, time.FixedZone("", 3600))

@@ -1,27 +1,33 @@
-package cli
+package logview
 
 import (
 	"context"
-	"path"
 	"slices"
 	"strings"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// printListedLogs prints logs including those of previous instances; without names, all of them.
-func printListedLogs(ctx context.Context, c *client.Client, names []string, logs logRequest, streams terminal.Streams) error {
+// PrintListed prints logs including those of previous instances; without names, all of them.
+// It calls check for each name that has no log, because the name may be misspelt.
+func PrintListed(ctx context.Context, c *client.Client, names []string, logs Request, streams terminal.Streams,
+	check func(ctx context.Context, c *client.Client, name string) error,
+) error {
 	var sources []logmerge.Source
 	for _, name := range names {
-		if err := checkLogName(ctx, c, name); err != nil {
+		found, _, err := Named(name)(ctx, c)
+		if err == nil && len(found) == 0 {
+			err = check(ctx, c, name)
+		}
+		if err != nil {
 			return err
 		}
-		sources = append(sources, namedLogs(name))
+		sources = append(sources, Named(name))
 	}
 	if len(names) == 0 {
 		sources, names = []logmerge.Source{logmerge.Listed(client.LogFilter{})}, []string{"all logs"}
@@ -37,7 +43,7 @@ func printListedLogs(ctx context.Context, c *client.Client, names []string, logs
 		}
 		defer logs.Cursor.Close()
 	}
-	return mergeLogs(ctx, c, sources, logs.Options, streams)
+	return Merge(ctx, c, sources, logs.Options, streams)
 }
 
 const allTenants = "all tenants"
@@ -49,7 +55,7 @@ func logOwner(ctx context.Context, c *client.Client) (string, error) {
 			return allTenants, err
 		}
 	}
-	ref, err := actingTenant(ctx, c, nil)
+	ref, err := nouns.ActingTenant(ctx, c)
 	if err != nil {
 		return "", err
 	}
@@ -57,8 +63,8 @@ func logOwner(ctx context.Context, c *client.Client) (string, error) {
 	return "tenant " + tenant.ID, err
 }
 
-// namedLogs returns the logs of KIND/NAME. A plain NAME matches instances, services and jobs.
-func namedLogs(ref string) logmerge.Source {
+// Named returns the logs of KIND/NAME. A plain NAME matches instances, services and jobs.
+func Named(ref string) logmerge.Source {
 	kind, name, _ := strings.Cut(ref, "/")
 	filters := map[string]client.LogFilter{"project": {Project: name}, "service": {Service: name}, "job": {Job: name}, "instance": {Instance: name}}
 	if filter, known := filters[kind]; known && name != "" {
@@ -66,24 +72,8 @@ func namedLogs(ref string) logmerge.Source {
 	}
 	return func(ctx context.Context, c *client.Client) ([]api.Log, bool, error) {
 		all, err := c.ListLogs(ctx, client.LogFilter{})
-		return where(all, func(l api.Log) bool {
+		return lists.Filter(all, func(l api.Log) bool {
 			return ref != "" && slices.Contains([]string{l.Name, l.Instance, l.Service, l.Job}, ref)
 		}), false, err
 	}
-}
-
-// checkLogName refuses a name that neither has a log nor exists, because it is probably misspelt.
-func checkLogName(ctx context.Context, c *client.Client, ref string) error {
-	if found, _, err := namedLogs(ref)(ctx, c); err != nil || len(found) > 0 {
-		return err
-	}
-	if name, ok := strings.CutPrefix(ref, "project/"); ok {
-		_, err := nouns.Projects.Get(c, ctx, name)
-		return err
-	}
-	found, err := targets{jobs: true}.find(ctx, c, ref)
-	if err == nil && found.instance == nil && cluster.ValidID(path.Base(ref)) {
-		return terminal.Usage("previous instances are found by the name of their service or job; give that instead of the id %s", ref)
-	}
-	return err
 }

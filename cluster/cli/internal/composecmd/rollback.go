@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"context"
@@ -11,11 +11,14 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -44,9 +47,9 @@ deleted. Volumes, the values of secrets and your own files stay as they are.`,
 			&cli.BoolFlag{Name: "dry-run", Destination: &o.dry, Usage: "run all checks and list what would change"},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Destination: &o.yes, Usage: "do not ask for confirmation"},
 			&cli.BoolFlag{Name: "force", Destination: &o.Force, Usage: "allow it to discard, hide or detach data"},
-			waitTimeoutFlag(&o.Timeout), m.output.FormatFlag(),
+			waitTimeoutFlag(&o.Timeout), m.Output.FormatFlag(),
 		},
-		Before: func(*cli.Context) error { return m.output.Check() },
+		Before: func(*cli.Context) error { return m.Output.Check() },
 		Action: func(run *cli.Context) error {
 			if o.list && o.to > 0 {
 				return terminal.Usage("use either --list or --to")
@@ -55,7 +58,7 @@ deleted. Volumes, the values of secrets and your own files stay as they are.`,
 			if err != nil {
 				return err
 			}
-			return m.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
+			return m.Connected(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 				p, err := m.findDespiteFiles(ctx, c, options, streams)
 				switch {
 				case err != nil:
@@ -67,7 +70,7 @@ deleted. Volumes, the values of secrets and your own files stay as they are.`,
 				if err != nil {
 					return err
 				}
-				return terminal.List(streams.Out, m.output, versions, sourceVersionColumns)
+				return terminal.List(streams.Out, *m.Output, versions, sourceVersionColumns)
 			})(run)
 		},
 	}
@@ -82,7 +85,7 @@ var sourceVersionColumns = terminal.Columns[api.SourceVersion]("version, state, 
 // findDespiteFiles finds the project of the files. If they are broken, it finds the only project
 // that was started from their directory.
 func (m *composer) findDespiteFiles(ctx context.Context, c *client.Client, options compose.Options, streams terminal.Streams) (*project.Project, error) {
-	id, broken := interruptible(ctx, func() (compose.Identity, error) { return compose.Identify(ctx, options) })
+	id, broken := terminal.Interruptible(ctx, func() (compose.Identity, error) { return compose.Identify(ctx, options) })
 	if broken != nil && (options.Name != "" || id.Directory == "") {
 		return nil, broken
 	}
@@ -95,13 +98,13 @@ func (m *composer) findDespiteFiles(ctx context.Context, c *client.Client, optio
 		if err != nil {
 			return nil, err
 		}
-		here := where(services, func(s api.Service) bool { return s.Labels[cluster.ComposeDirectoryLabel] == id.Directory })
+		here := lists.Filter(services, func(s api.Service) bool { return s.Labels[cluster.ComposeDirectoryLabel] == id.Directory })
 		if len(here) == 0 || slices.ContainsFunc(here, func(s api.Service) bool { return s.Project != here[0].Project }) {
 			return nil, fmt.Errorf("%w; to roll back without reading the files, pass -p NAME", broken)
 		}
 		id = compose.Identity{Name: here[0].Project}
 	}
-	p, err := project.Find(ctx, c, id, printComposeEvents(streams.Err))
+	p, err := project.Find(ctx, c, id, printProjectEvents(streams.Err))
 	if err != nil {
 		return nil, err
 	}
@@ -120,15 +123,15 @@ func (m *composer) runRollback(ctx context.Context, p *project.Project, o projec
 		return err
 	}
 	if !o.yes && terminal.Attended(streams) {
-		o.yes, _ = confirm(ctx, streams, fmt.Sprintf("Roll back to version %d?", r.To.Version)) // an interruption is a no
+		o.yes, _ = display.Confirm(ctx, streams, fmt.Sprintf("Roll back to version %d?", r.To.Version)) // an interruption is a no
 	}
 	if !o.yes {
 		return &deploy.UnchangedError{Err: fmt.Errorf("%w: the plan was not confirmed; --yes applies it without asking", cluster.ErrConflict)}
 	}
 	switch outcomes, err := r.Run(ctx, p.Observer); {
 	case errors.Is(err, context.Canceled):
-		return reworded{err, fmt.Sprintf("interrupted; `ciao compose -p %s rollback --to %d` continues from here", p.Name, r.To.Version)}
-	case err != nil || m.output.Format != "table":
+		return exit.Reword(err, fmt.Sprintf("interrupted; `ciao compose -p %s rollback --to %d` continues from here", p.Name, r.To.Version))
+	case err != nil || m.Output.Format != "table":
 		return err
 	default:
 		fmt.Fprintln(streams.Out)
@@ -138,20 +141,20 @@ func (m *composer) runRollback(ctx context.Context, p *project.Project, o projec
 
 // printRollback prints a plan. The warnings come last, next to the question.
 func (m *composer) printRollback(r *source.Rollback, streams terminal.Streams) error {
-	tell(streams.Err, "Plan for project %s, from version %d back to version %d, which %s deployed:", r.Name, r.Versions[0].Version, r.To.Version, r.To.Author)
-	if err := printSteps(streams.Out, r.Steps, false, m.output, true); err != nil {
+	display.Tell(streams.Err, "Plan for project %s, from version %d back to version %d, which %s deployed:", r.Name, r.Versions[0].Version, r.To.Version, r.To.Author)
+	if err := display.Steps(streams.Out, r.Steps, false, *m.Output, true); err != nil {
 		return err
 	}
 	for _, note := range r.Notes {
-		notes(streams.Err)(note.String())
+		display.Note(streams.Err, note.String())
 	}
 	for _, step := range r.Steps {
 		for _, text := range step.Step.Notes {
-			notes(streams.Err)(step.Name + ": " + text)
+			display.Note(streams.Err, step.Name+": "+text)
 		}
 	}
 	for _, text := range r.Warnings {
-		warn(streams.Err, text)
+		display.Warn(streams.Err, text)
 	}
 	return nil
 }

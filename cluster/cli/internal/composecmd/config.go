@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"context"
@@ -8,12 +8,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-func (m *composer) composeConfig() *cli.Command {
+func (m *composer) config() *cli.Command {
 	var quiet, services bool
 	var format string
 	return &cli.Command{
@@ -39,9 +40,9 @@ files have devices or absolute paths, and your cluster answers, it matches them 
 			if err != nil {
 				return err
 			}
-			warn(run.App.ErrWriter, project.Warnings...)
+			display.Warn(run.App.ErrWriter, project.Warnings...)
 			for _, note := range project.Notes {
-				notes(run.App.ErrWriter)(note)
+				display.Note(run.App.ErrWriter, note)
 			}
 			switch {
 			case quiet:
@@ -49,7 +50,7 @@ files have devices or absolute paths, and your cluster answers, it matches them 
 			case services:
 				return printComposeServices(run, project)
 			}
-			return printManifest(run.App.Writer, format, project.Files.Manifest)
+			return display.Manifest(run.App.Writer, format, project.Files.Manifest)
 		},
 	}
 }
@@ -61,7 +62,7 @@ const grantsTimeout = 5 * time.Second
 func (m *composer) matchGrants(run *cli.Context, project *compose.Project) error {
 	ctx, cancel := context.WithTimeout(run.Context, grantsTimeout)
 	defer cancel()
-	c, err := m.client(user)
+	c, err := m.Client()
 	if err != nil {
 		return project.TranslateOffline()
 	}
@@ -72,7 +73,7 @@ func (m *composer) matchGrants(run *cli.Context, project *compose.Project) error
 	if _, refused := errors.AsType[compose.Refusal](err); err == nil || refused || run.Context.Err() != nil {
 		return err
 	}
-	warn(run.App.ErrWriter, fmt.Sprintf("cannot read your grants: %v", err))
+	display.Warn(run.App.ErrWriter, fmt.Sprintf("cannot read your grants: %v", err))
 	return project.TranslateOffline()
 }
 

@@ -1,4 +1,4 @@
-package cli
+package display
 
 import (
 	"bytes"
@@ -26,11 +26,11 @@ func (p paced) Read(data []byte) (int, error) {
 func TestProgressShowsAnUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var shown, sent bytes.Buffer
-		m := &progress{out: &shown}
+		m := &Progress{out: &shown}
 		rest := strings.Repeat("x", 3<<19) // one and a half of two MiB
 		pieces := struct{ io.Writer }{&sent}
 		_, err := io.CopyBuffer(pieces, imageupload.Watch(t.Context(), paced{strings.NewReader(rest)}, m, "uploading", 1<<19, 2<<20), make([]byte, 256<<10))
-		m.end()
+		m.End()
 		if err != nil || sent.String() != rest {
 			t.Errorf("sent %d bytes, %v", sent.Len(), err)
 		}
@@ -49,9 +49,9 @@ func TestProgressShowsAnUpload(t *testing.T) {
 // data stays the same.
 func TestProgressIsSilentWithoutATerminal(t *testing.T) {
 	var shown bytes.Buffer
-	m := newProgress(&shown)
+	m := NewProgress(&shown)
 	read, err := io.ReadAll(imageupload.Watch(t.Context(), iotest.OneByteReader(strings.NewReader("abc")), m, "uploading", 0, 3))
-	m.end()
+	m.End()
 	if err != nil || string(read) != "abc" || shown.Len() != 0 {
 		t.Errorf("read %q, %v; shown %q", read, err, shown.String())
 	}

@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"fmt"
@@ -9,11 +9,13 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/hint"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -23,13 +25,13 @@ const logPulse = 10 * time.Second
 // composePrinter prints the events of package project.
 type composePrinter struct {
 	log    io.Writer
-	line   *progress
+	line   *display.Progress
 	pulsed time.Time
 	others deploy.Observer
 }
 
-func printComposeEvents(log io.Writer) deploy.Observer {
-	return (&composePrinter{log: log, line: newProgress(log), pulsed: time.Now(), others: printEvents(log)}).print
+func printProjectEvents(log io.Writer) deploy.Observer {
+	return (&composePrinter{log: log, line: display.NewProgress(log), pulsed: time.Now(), others: display.Events(log)}).print
 }
 
 // withoutProgress drops the events about progress, and keeps notes and warnings.
@@ -60,18 +62,18 @@ func (p *composePrinter) print(event deploy.Event) {
 	case project.Starting:
 		p.pulse(e)
 	case project.Stopping:
-		if p.line.due() {
-			p.line.draw("%.79s", terminal.Printable(e.Service+": stopping; "+e.Reason))
+		if p.line.Due() {
+			p.line.Draw("%.79s", terminal.Printable(e.Service+": stopping; "+e.Reason))
 		}
 	case project.Settled:
-		p.line.end()
+		p.line.End()
 	default:
 		p.others(event)
 	}
 }
 
 func (p *composePrinter) say(format string, args ...any) {
-	p.line.end()
+	p.line.End()
 	fmt.Fprintln(p.log, terminal.Printable(fmt.Sprintf(format, args...)))
 }
 
@@ -103,13 +105,13 @@ func (p *composePrinter) kept(e project.Kept) {
 func (p *composePrinter) pulse(e project.Starting) {
 	text := fmt.Sprintf("%d of %d up", e.Up, e.Total)
 	if len(e.Pulls) > 0 {
-		pulls := namesOf(e.Pulls, func(pull project.Pull) string { return fmt.Sprintf("%s %d%%", pull.Service, pull.Percent) })
+		pulls := lists.Map(e.Pulls, func(pull project.Pull) string { return fmt.Sprintf("%s %d%%", pull.Service, pull.Percent) })
 		text += "; pulling " + strings.Join(pulls, ", ")
 	}
 	switch {
-	case p.line.due():
-		p.line.draw("%.79s", terminal.Printable(text))
-	case p.line.out == nil && len(e.Pulls) > 0 && time.Since(p.pulsed) >= logPulse:
+	case p.line.Due():
+		p.line.Draw("%.79s", terminal.Printable(text))
+	case !p.line.Visible() && len(e.Pulls) > 0 && time.Since(p.pulsed) >= logPulse:
 		p.pulsed = time.Now()
 		p.say("%s", text)
 	}

@@ -1,4 +1,4 @@
-package cli
+package composecmd
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/composewatch"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/logview"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/edits"
@@ -32,12 +34,12 @@ func (m *composer) watch() *cli.Command {
 		Name: "watch", ArgsUsage: "[SERVICE…]", Usage: "Run up, and then send your edits to the services until Ctrl-C",
 		UsageText: "  ciao compose watch web",
 		Category:  upHelpLine,
-		Flags: append(ignoredFlags("prune"),
+		Flags: append(terminal.IgnoredFlags("prune"),
 			&cli.BoolFlag{Name: "no-up", Destination: &o.watch.noUp, Usage: "do not build or start the services first"},
 			&cli.BoolFlag{Name: "quiet", Destination: &o.watch.quiet, Usage: "hide the output of rebuilds"}),
 		BashComplete: m.completeFromFiles,
 		Action: func(run *cli.Context) error {
-			m.output.Format = "table"
+			m.Output.Format = "table"
 			return m.runUp(run, run.Args().Slice(), o)
 		},
 	}
@@ -68,7 +70,7 @@ func (m *composer) upAndWatch(ctx context.Context, run *cli.Context, p *project.
 		o.Edits = edits.All
 		err = m.upAndPrint(ctx, p, files, o.UpOptions, streams)
 		if f, ok := errors.AsType[*project.Failure](err); ok && (f.Cause == api.CauseExit || f.Cause == api.CauseCrashLoop) { // an edit may be the fix
-			tell(streams.Err, "warning: %v", err)
+			display.Tell(streams.Err, "warning: %v", err)
 			err = nil
 		}
 	case len(p.Services) == 0:
@@ -91,8 +93,8 @@ func (m *composer) upAndWatch(ctx context.Context, run *cli.Context, p *project.
 	if !o.watch.command {
 		printing.Go(func() {
 			logs := logmerge.Options{Logs: client.Logs{Follow: true, Tail: -1, Since: since}}
-			if err := mergeLogs(ctx, p.Client, []logmerge.Source{output}, logs, streams); err != nil && ctx.Err() == nil {
-				tell(streams.Err, "warning: the logs end here: %v", err)
+			if err := logview.Merge(ctx, p.Client, []logmerge.Source{output}, logs, streams); err != nil && ctx.Err() == nil {
+				display.Tell(streams.Err, "warning: the logs end here: %v", err)
 			}
 		})
 	}
