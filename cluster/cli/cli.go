@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/intel"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/shell"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/lists"
@@ -55,8 +56,8 @@ type session struct {
 
 	purge bool // see purgeFlag
 
-	shell    *shell // set for a line of `ciao shell`
-	offerIDs bool   // completion offers ids instead of names
+	shell    *shell.Shell // set for a line of `ciao shell`
+	offerIDs bool         // completion offers ids instead of names
 }
 
 func (s *session) app(version string) *cli.App {

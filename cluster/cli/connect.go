@@ -72,7 +72,7 @@ func (s *session) client(operator bool) (*client.Client, error) {
 		return nil, fmt.Errorf("%w: the singlevm cluster on this machine is down; %s", cluster.ErrUnavailable, host.HowToStartSinglevm(os.DirFS("/")))
 	}
 	if s.shell != nil {
-		return s.shell.connections.Borrow(config)
+		return s.shell.Borrow(config)
 	}
 	return client.New(config)
 }

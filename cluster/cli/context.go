@@ -164,8 +164,7 @@ func (s *session) switchTo(w io.Writer, name string) {
 		s.warnOfVariables(w, name)
 		return
 	}
-	s.shell.initial = client.Selection{Context: name}
-	s.shell.selection = s.shell.initial
+	s.shell.SwitchContext(name)
 }
 
 func deleteContexts(run *cli.Context, contexts client.Contexts, names ...string) error {

@@ -7,9 +7,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
 
-// namesTimeout bounds lookups whose result only improves the output.
-const namesTimeout = nouns.NamesTimeout
-
 // directory replaces ids with names in the output of a command.
 type directory struct{ nouns.Directory }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/shell"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
@@ -51,7 +52,7 @@ func (t tree) execute(ctx context.Context, args []string, streams terminal.Strea
 		return problem
 	}
 	for _, line := range lines {
-		if text := othertools.Quote(line); !secret.MatchString(text) && !slices.Contains(line, "--env") {
+		if text := othertools.Quote(line); !shell.MayHoldSecret(text) && !slices.Contains(line, "--env") {
 			display.Note(streams.Err, "running `"+text+"`"+othertools.Caveat(line))
 		}
 		_, app, hints := t()

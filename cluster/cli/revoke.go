@@ -99,7 +99,7 @@ func (s *session) namesUser(ctx context.Context, args []string) bool {
 		return false
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	ctx, cancel := context.WithTimeout(ctx, nouns.NamesTimeout)
 	defer cancel()
 	return slices.ContainsFunc(args, func(arg string) bool {
 		if !mayBeName(arg) {

@@ -1,7 +1,7 @@
-package cli
+package shell
 
 import (
-	"context"
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -9,9 +9,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/internal/nouns"
-	"github.com/ciaocloud/ciao/internal/lineedit"
-	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -21,23 +18,25 @@ var notInShell = []string{
 	"edge create", "edge join", "edge exit",
 }
 
-// app returns the command tree for one line.
-func (sh *shell) app() (*cli.App, terminal.Hints) {
-	return sh.appOf(&session{host: sh.host, shell: sh})
+// Line is what [Shell.Adapt] needs from the commands of one line.
+type Line struct {
+	Selection      *client.Selection // the destination of the line's flags
+	CompleteTenant cli.BashCompleteFunc
+	CheckTenant    cli.ActionFunc // fails unless the argument is a tenant that the caller can see
 }
 
-func (sh *shell) appOf(s *session) (*cli.App, terminal.Hints) {
-	app := s.app(sh.version)
+// Adapt prepares the commands of one line. It adds use and exit, refuses the commands that change
+// this machine, and makes the line inherit the shell's selection.
+func (sh *Shell) Adapt(app *cli.App, line Line) {
 	app.Usage = `Type a command, with or without "ciao". Tab completes, and Ctrl-R searches the history`
 	app.UsageText = "  start specs.json\n  list\n  exec -it web sh\n  help create instance"
 	app.Before = func(run *cli.Context) error {
 		if run.Args().First() != "login" { // its flags describe the new login
-			s.config = inherit(s.config, sh.selection, run.IsSet("admin"))
+			*line.Selection = inherit(*line.Selection, sh.selection, run.IsSet("admin"))
 		}
 		return nil
 	}
-	s.addTaskCommands(app)
-	app.Commands = append(app.Commands, s.use(), sh.exit())
+	app.Commands = append(app.Commands, sh.use(line), sh.exit())
 	for _, path := range notInShell {
 		if command := commandAt(app, path); command != nil {
 			*command = *refused(command.Name, path)
@@ -51,9 +50,6 @@ func (sh *shell) appOf(s *session) (*cli.App, terminal.Hints) {
 			command.Category = ""
 		}
 	}
-	hints := s.hints()
-	hints.Implied = impliedNoun
-	return app, hints
 }
 
 // commandAt returns the command with these space-separated names, or nil.
@@ -82,7 +78,7 @@ func refused(name, path string) *cli.Command {
 	}
 }
 
-func (sh *shell) exit() *cli.Command {
+func (sh *Shell) exit() *cli.Command {
 	return &cli.Command{
 		Name:      "exit",
 		Aliases:   []string{"quit"},
@@ -100,7 +96,7 @@ func (sh *shell) exit() *cli.Command {
 	}
 }
 
-func (s *session) use() *cli.Command {
+func (sh *Shell) use(line Line) *cli.Command {
 	const usage = "Act for a tenant in the following commands"
 	return &cli.Command{
 		Name:      "use",
@@ -111,54 +107,37 @@ func (s *session) use() *cli.Command {
 			ArgsUsage:    "[TENANT]",
 			Usage:        usage + "; without one, return to the default",
 			UsageText:    "  use tenant blue\n  use tenant green --admin\n  use tenant",
-			BashComplete: s.complete(tenants),
+			BashComplete: line.CompleteTenant,
 			Action: func(run *cli.Context) error {
 				if !run.Args().Present() {
-					s.shell.selection = s.shell.initial
+					sh.selection = sh.initial
 					return nil
 				}
-				return s.user(s.useTenant)(run)
+				if err := line.CheckTenant(run); err != nil {
+					return err
+				}
+				sh.selection = *line.Selection // flags such as --admin give access to the tenant
+				sh.selection.Tenant = run.Args().First()
+				return nil
 			},
 		}},
 	}
 }
 
-// useTenant also keeps the flags of its line, such as --admin, which give access to the tenant.
-func (s *session) useTenant(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) error {
-	if _, err := c.ForTenant("").Tenant(ctx, args[0]); err != nil {
-		return tenants.hint(ctx, c, args[0], err)
+// inherit fills in what the flags of a line leave open from the shell's selection. The shell's
+// flags rank as variables do in [client.Lookup].
+func inherit(line, shell client.Selection, adminGiven bool) client.Selection {
+	if line.Context != "" && line.Context != shell.Context {
+		return line // the shell's flags belong to another cluster
 	}
-	s.shell.selection = s.config
-	s.shell.selection.Tenant = args[0]
-	return nil
-}
-
-// complete completes the word before the cursor, as the completion scripts of other shells do.
-func (sh *shell) complete(ctx context.Context, before string) lineedit.Completions {
-	words, start := sh.dialect.Last(before)
-	if len(words) == 0 {
-		return lineedit.Completions{}
+	if line.Controller == "" && line.Certificate == "" {
+		line.Context = shell.Context
 	}
-	begun := words[len(words)-1]
-	args := append(withoutProgram(words[:len(words)-1]), begun)
-	flag := ""
-	if name, value, found := strings.Cut(begun, "="); found && strings.HasPrefix(name, "-") {
-		flag, begun = name+"=", value
+	if !adminGiven {
+		line.Admin, line.Tenant = shell.Admin, cmp.Or(line.Tenant, shell.Tenant)
 	}
-	app, hints := sh.app()
-	found, files := terminal.Complete(ctx, app, args, hints)
-	if len(found) == 0 && begun != "" && strings.Trim(begun, "0123456789abcdef-") == "" {
-		app, hints = sh.appOf(&session{host: sh.host, shell: sh, offerIDs: true})
-		found, _ = terminal.Complete(ctx, app, args, hints)
-	}
-	if files {
-		found = append(found, lineedit.Files(begun, sh.dialect.Path)...)
-	}
-	found = unique(found)
-	sorting.Sort(found, nouns.ByName(func(word string) string { return word }))
-	return lineedit.Completions{
-		Start:  start,
-		Words:  found,
-		Escape: func(word string) string { return flag + sh.dialect.Escape(word) },
-	}
+	line.Controller = cmp.Or(line.Controller, shell.Controller)
+	line.Certificate = cmp.Or(line.Certificate, shell.Certificate)
+	line.CA = cmp.Or(line.CA, shell.CA)
+	return line
 }

@@ -1,4 +1,4 @@
-package cli
+package shell
 
 import (
 	"cmp"
@@ -10,26 +10,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/connpool"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
-
-// inherit fills in what the flags of a line leave open from the shell's selection. The shell's
-// flags rank as variables do in [client.Lookup].
-func inherit(line, shell client.Selection, adminGiven bool) client.Selection {
-	if line.Context != "" && line.Context != shell.Context {
-		return line // the shell's flags belong to another cluster
-	}
-	if line.Controller == "" && line.Certificate == "" {
-		line.Context = shell.Context
-	}
-	if !adminGiven {
-		line.Admin, line.Tenant = shell.Admin, cmp.Or(line.Tenant, shell.Tenant)
-	}
-	line.Controller = cmp.Or(line.Controller, shell.Controller)
-	line.Certificate = cmp.Or(line.Certificate, shell.Certificate)
-	line.CA = cmp.Or(line.CA, shell.CA)
-	return line
-}
 
 // prompt shows who the user is. It asks the controller only when that may have changed.
 type prompt struct {
@@ -38,13 +21,16 @@ type prompt struct {
 	retry bool   // a command has succeeded, so the controller may answer now
 }
 
-func (p *prompt) text(ctx context.Context, sh *shell) string {
-	s := &session{host: sh.host, shell: sh, config: sh.selection}
-	config, err := s.settings(user)
+func (p *prompt) text(ctx context.Context, sh *Shell) string {
+	config, err := sh.program.Settings(sh.selection)
 	if settings := fmt.Sprint(connpool.CredentialOf(config), config.Tenant, err); settings != p.asked || p.shown == "" && p.retry {
 		first := settings != p.asked
-		p.asked, p.retry = settings, false
-		if p.shown, err = s.identity(ctx); err != nil && first {
+		p.asked, p.shown, p.retry = settings, "", false
+		err = sh.program.WithClient(sh.selection, func(c *client.Client) (err error) {
+			p.shown, err = identity(ctx, c)
+			return err
+		})
+		if err != nil && first {
 			terminal.Report(sh.streams.Err, "warning", err)
 		}
 	}
@@ -52,13 +38,8 @@ func (p *prompt) text(ctx context.Context, sh *shell) string {
 }
 
 // identity returns USER@CLUSTER/TENANT, with a mark for operators.
-func (s *session) identity(ctx context.Context) (string, error) {
-	c, err := s.client(user)
-	if err != nil {
-		return "", err
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+func identity(ctx context.Context, c *client.Client) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, nouns.NamesTimeout)
 	defer cancel()
 	caller, err := c.Caller(ctx)
 	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Kind == "" && errors.Is(err, cluster.ErrNotFound) {
@@ -71,7 +52,7 @@ func (s *session) identity(ctx context.Context) (string, error) {
 	if c.ActsFor() != "" {
 		tenant, err := c.ForTenant("").Tenant(ctx, c.ActsFor())
 		if err != nil {
-			return "", s.suggestAdmin(err)
+			return "", err
 		}
 		who += "/" + tenant.Name
 	} else if len(caller.Roles) == 1 {

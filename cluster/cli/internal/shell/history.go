@@ -1,4 +1,4 @@
-package cli
+package shell
 
 import (
 	"path/filepath"
@@ -25,7 +25,10 @@ var secret = lazyregexp.New(`(?is)` + strings.Join([]string{
 	`(mysql|mariadb).* -p|redis-cli.* -a |curl.* (-u|--user)`,
 }, "|"))
 
-func (sh *shell) openHistory() *lineedit.History {
+// MayHoldSecret reports whether a command line may contain a credential.
+func MayHoldSecret(line string) bool { return secret.MatchString(line) }
+
+func (sh *Shell) openHistory() *lineedit.History {
 	file := ""
 	if contexts, err := client.UserContexts(); err == nil {
 		file = filepath.Join(contexts.Directory, "history")
@@ -35,7 +38,7 @@ func (sh *shell) openHistory() *lineedit.History {
 	return history
 }
 
-func (sh *shell) warnOfHistory(err error) {
+func (sh *Shell) warnOfHistory(err error) {
 	if err != nil {
 		display.Tell(sh.streams.Err, "warning: the history of this shell is not saved: %v", err)
 	}
@@ -43,17 +46,17 @@ func (sh *shell) warnOfHistory(err error) {
 
 // record adds a command to the history, without its here-document. The file gets only commands that
 // exist and hold no credential: a password that is pasted at the prompt is no command.
-func (sh *shell) record(history *lineedit.History, command cmdline.Command) {
+func (sh *Shell) record(history *lineedit.History, command cmdline.Command) {
 	line := command.Text
 	if strings.Contains(line, "\n") {
 		line = strings.Join(lists.Map(command.Words, quoteOnOneLine), " ")
 	}
 	history.Remember(line)
 	words := withoutProgram(command.Words)
-	if len(words) == 0 || strings.HasPrefix(command.Text, " ") || secret.MatchString(line) || secret.MatchString(strings.Join(words, " ")) {
+	if len(words) == 0 || strings.HasPrefix(command.Text, " ") || MayHoldSecret(line) || MayHoldSecret(strings.Join(words, " ")) {
 		return
 	}
-	app, _ := sh.app()
+	app, _ := sh.program.Commands(false)
 	flag, _, _ := strings.Cut(words[0], "=")
 	if known := app.Command(words[0]); known != nil && !known.Hidden || known == nil && othertools.Knows(words[0]) || words[0] == "help" || isFlag.MatchString(flag) {
 		sh.warnOfHistory(history.Save(line))
