@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/hint"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -43,7 +44,7 @@ func (s *session) warnOfEmptyKey(w io.Writer) {
 	var problem string
 	config, err := s.lookUp(operator, func(found string) { problem = found })
 	if err == nil && problem != "" && config.HasCertificate() {
-		tell(w, "warning: %s, so the login of %s is used instead; give it a value, or unset it", problem, cmp.Or(config.Origin, "another variable"))
+		display.Tell(w, "warning: %s, so the login of %s is used instead; give it a value, or unset it", problem, cmp.Or(config.Origin, "another variable"))
 	}
 }
 
@@ -71,7 +72,7 @@ func (s *session) client(operator bool) (*client.Client, error) {
 		return nil, fmt.Errorf("%w: the singlevm cluster on this machine is down; %s", cluster.ErrUnavailable, host.HowToStartSinglevm(os.DirFS("/")))
 	}
 	if s.shell != nil {
-		return s.shell.connections.Borrow(config)
+		return s.shell.Borrow(config)
 	}
 	return client.New(config)
 }

@@ -3,11 +3,9 @@ package cli
 import (
 	"context"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 )
-
-// namesTimeout bounds lookups whose result only improves the output.
-const namesTimeout = nouns.NamesTimeout
 
 // directory replaces ids with names in the output of a command.
 type directory struct{ nouns.Directory }
@@ -19,13 +17,5 @@ func (d *directory) error(ctx context.Context, err error, typed []string) error 
 	}
 	message := err.Error()
 	d.Rewrite(ctx, typed, &message)
-	return reworded{err, message}
+	return exit.Reword(err, message)
 }
-
-type reworded struct {
-	cause   error
-	message string
-}
-
-func (r reworded) Error() string { return r.message }
-func (r reworded) Unwrap() error { return r.cause }
