@@ -70,6 +70,13 @@ type Instance struct {
 	Explanation string    `json:"explanation,omitempty"` // why it was placed on its node
 	Created     time.Time `json:"created"`
 	Changed     time.Time `json:"changed"` // of State
+	// Crashed describes its recent crashes, as the controller has learnt of them. The crashes
+	// between two steady runs are one bout.
+	Crashed struct {
+		Bouts int       `json:"bouts"`
+		First time.Time `json:"first"`
+		Last  time.Time `json:"last"`
+	} `json:"crashed,omitzero"`
 	// cnci: its address on the underlay, as its agent reported it
 	Underlay netip.Addr `json:"underlay,omitzero"`
 	// cnci: when its agent and node were both found absent; zero once the agent has caught up

@@ -86,6 +86,9 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 	}
 	state.Enter(&i, next, state.Clip(report.Reason), now)
 	i.ExitCode, i.Restarts, i.Forgiven, i.Cause = nil, report.Restarts, report.Forgiven, clipCause(report.Cause)
+	if i.Restarts > before.Restarts && i.Crashes() > 0 {
+		state.NoteCrash(&i, i.Forgiven >= before.Restarts, now)
+	}
 	if i.Restarts != before.Restarts || i.Generation != before.Generation { // a new run
 		i.Probe, i.Check, i.Answers = cluster.Verdict{}, cluster.Verdict{}, nil
 	}

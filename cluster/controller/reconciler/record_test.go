@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/status/attention"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
 )
 
@@ -209,5 +210,36 @@ func TestRecordOfAnInstanceThatRunsOnce(t *testing.T) {
 	sent := cluster.Instance{Node: "n1", State: cluster.Scheduled, Desired: cluster.WantActive, Spec: cluster.WorkloadSpec{OnExit: cluster.RunOnce}}
 	if next := decide(sent, memory{}, surroundings{leaving: true}, Timing{}, time.Now()); next.state != cluster.Stopping {
 		t.Errorf("an evacuation moves an instance that may have started: %+v", next)
+	}
+}
+
+func TestSlowCrashLoopNeedsAttention(t *testing.T) {
+	for name, c := range map[string]struct {
+		period  time.Duration
+		routine bool // it exits with code 0
+		want    bool
+	}{
+		"every 70 seconds":       {period: 70 * time.Second, want: true},
+		"every half hour":        {period: 30 * time.Minute, want: true},
+		"every week":             {period: 7 * 24 * time.Hour},
+		"a burst at its start":   {period: time.Second},
+		"an exit with 0 by plan": {period: 70 * time.Second, routine: true},
+	} {
+		now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+		i := cluster.Instance{State: cluster.Active, Desired: cluster.WantActive, Node: "n1", Generation: 1, Changed: now}
+		report := payload.InstanceReport{Generation: 1, State: cluster.Active}
+		for range 4 {
+			if now = now.Add(c.period); c.period > time.Minute { // its node forgives what precedes a steady run
+				report.Forgiven = report.Restarts
+			}
+			if report.Restarts++; c.routine {
+				report.Forgiven++
+			}
+			i, _ = record(i, "n1", report, false, now)
+		}
+		before, after := attention.Instance(i, attention.DataIntact, now.Add(59*time.Minute)), attention.Instance(i, attention.DataIntact, now.Add(61*time.Minute))
+		if (before != nil) != c.want || after != nil {
+			t.Errorf("%s: %+v within an hour of the last crash, and %+v afterwards", name, before, after)
+		}
 	}
 }

@@ -165,6 +165,7 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.Desired, i.State, i.Generation = cluster.WantActive, cluster.Pending, 1
 	i.Node, i.Bound, i.Displaced, i.Underlay, i.Explanation = "", false, false, netip.Addr{}, ""
 	i.ImageVolumes, i.Paths, i.Forgiven, i.Root, i.Resize, i.Purge = "", nil, 0, 0, nil, false
+	ForgetCrashes(&i)
 	i.Probe, i.Check, i.Answers, i.AgentLost = cluster.Verdict{}, cluster.Verdict{}, nil, time.Time{}
 	i.Reason, i.Summary, i.Cause, i.Refusals, i.ExitCode, i.Restarts = "", "", "", nil, nil, 0
 	i.Replaces, i.Replacement, i.Retired, i.Routed = "", "", false, false

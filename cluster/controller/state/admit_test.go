@@ -95,7 +95,7 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	identity := []string{"ID", "Name", "MAC", "Addresses", "FirstPort", "Created", "Replaces"}
 	status := []string{
 		"Desired", "State", "Changed", "Generation", "Node", "Bound", "Underlay", "Replacement", "Retired",
-		"Reason", "Summary", "Refusals", "ExitCode", "Restarts", "Forgiven", "Explanation", "ImageVolumes", "Paths", "AgentLost", "Probe", "Check", "Answers",
+		"Reason", "Summary", "Refusals", "ExitCode", "Restarts", "Forgiven", "Crashed", "Explanation", "ImageVolumes", "Paths", "AgentLost", "Probe", "Check", "Answers",
 		"Cause", "Root", "Purge", "Resize", "Restoring", "Routed", "Displaced", "Departing", "Drained", "Resuming", "Arriving",
 	}
 	f := newFixture(t)

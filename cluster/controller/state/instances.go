@@ -80,6 +80,7 @@ func Restart(i *cluster.Instance, now time.Time) {
 	i.Generation++
 	i.Desired = cluster.WantActive
 	i.ExitCode, i.Refusals, i.Restarts, i.Forgiven, i.Grace = nil, nil, 0, 0, 0
+	ForgetCrashes(i)
 	if i.Node == "" {
 		Enter(i, cluster.Pending, "", now)
 	} else {

@@ -147,6 +147,8 @@ var migrations = []store.Migration{
 	// certificates. An older controller would delete the data that a restored store is about to
 	// adopt.
 	{Number: 26, Name: "routine", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the times of an instance's crashes.
+	{Number: 27, Name: "crashes", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -57,6 +57,7 @@ func addServiceFields(tx store.Tx, now time.Time) (err error) {
 	const service, job, standIn = "bbbbbbbb-0000-4000-8000-000000000002", "bbbbbbbb-0000-4000-8000-000000000003", "bbbbbbbb-0000-4000-8000-000000000005"
 	verdict := cluster.Verdict{Status: cluster.HealthFailing, Reason: "it exits with code 1", Output: "no", Since: now}
 	for _, i := range slices.Collect(state.Instances.All(tx)) {
+		state.NoteCrash(&i, true, now) // schema 27
 		switch {
 		case i.IsCNCI():
 			i.AgentLost = now

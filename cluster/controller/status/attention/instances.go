@@ -7,11 +7,16 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 // CrashLoop is the number of automatic restarts after which an instance counts as failed while it
 // waits for the next one. Its node's pauses add up to 7 s by then.
 const CrashLoop = 5
+
+// slowCrashLoop is the number of bouts of crashes after which an instance needs attention, although
+// it runs steadily in between.
+const slowCrashLoop = 3
 
 const (
 	patience      = 5 * time.Minute  // for a change of state
@@ -88,6 +93,8 @@ func Examine(i cluster.Instance) *Finding {
 		return warn(cluster.CauseCrashLoop)
 	case i.State == cluster.Active && i.Reason != "":
 		return warn(cluster.CauseImpaired)
+	case i.Ready() && i.Crashed.Bouts >= slowCrashLoop && (i.LeftData == nil || i.Crashed.Last.Sub(i.LeftData.Lost) > emptyNotice):
+		return &Finding{Severity: cluster.Warning, Cause: cluster.CauseCrashLoop, until: i.Crashed.Last.Add(state.CrashMemory)}
 	case i.Ready() && i.Crashes() >= CrashLoop:
 		return &Finding{Severity: cluster.Warning, Cause: cluster.CauseCrashLoop, until: changed.Add(probation)}
 	case i.Ready() && i.LeftData != nil && !i.LeftData.Lost.IsZero():
@@ -146,13 +153,18 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 	}
 	explain := func(advice string) cluster.NextStep { return step(advice, "explain", "instance", i.Name) }
 	next := cluster.NextStep{Advice: "Read the log", Command: "ciao logs " + i.Name, Kind: "instance", Ref: i.Name, View: cluster.ViewLog}
-	summary, detail := "", i.Reason
+	summary, detail, since := "", i.Reason, i.Changed
 	switch f.Cause {
 	case cluster.CauseExit:
 		summary = "has exited with an error"
 	case cluster.CauseCrashLoop:
-		if summary = fmt.Sprintf("keeps exiting (%d restarts)", i.Crashes()); i.Crashes() == 1 {
+		switch {
+		case i.Crashed.Bouts >= slowCrashLoop:
+			summary, since = fmt.Sprintf("keeps exiting (%d restarts)", max(i.Restarts, i.Crashed.Bouts)), i.Crashed.First
+		case i.Crashes() == 1:
 			summary = "has exited, and is being restarted"
+		default:
+			summary = fmt.Sprintf("keeps exiting (%d restarts)", i.Crashes())
 		}
 	case cluster.CauseCheck:
 		summary, detail = "is unhealthy", i.Unready()
@@ -213,5 +225,5 @@ func Instance(i cluster.Instance, data Data, now time.Time) *cluster.Concern {
 	default: // also the causes of newer nodes
 		summary, next = "cannot start", explain("Remove the cause, and start it again")
 	}
-	return concern(f.Severity, f.Cause, i.Name+" "+summary, detail, i.Changed, next)
+	return concern(f.Severity, f.Cause, i.Name+" "+summary, detail, since, next)
 }
