@@ -41,6 +41,9 @@ type Env struct {
 	Proxy Proxy
 	// TimeScale multiplies deadlines; zero is 1.
 	TimeScale float64
+	// UpdateWatch is how long updated instances without a health check must stay up; zero is 5 s.
+	// Simulated clusters shorten it.
+	UpdateWatch time.Duration
 }
 
 // Proxy speaks the protocol of package routing with a node until the stream or ctx ends. It first

@@ -232,6 +232,7 @@ func (s *service) restart() {
 
 func (s *service) update() {
 	u, ours := cmp.Or(s.Deploy.UpdateConfig, &types.UpdateConfig{}), &s.entry.Update
+	// With 0s, the controller still watches the update as a whole; see ADR 145.
 	ours.Stable = new(cluster.Duration(max(u.Monitor, u.Delay)))
 	if u.Parallelism != nil { // 0 is all at once
 		ours.Parallel = max(1, int(min(cmp.Or(*u.Parallelism, 1<<30), uint64(*s.entry.Count))))

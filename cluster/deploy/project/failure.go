@@ -122,7 +122,11 @@ func (w *watch) report(ctx context.Context, now *Project, f api.ServiceFailure) 
 		text += "; still waiting for it: " + composeNames(waiting)
 	}
 	if last := s.LastFailure; f.Instance == "" && last != nil && w.goals[s.Name] != nil && last.Revision == w.goals[s.Name].revision {
-		sendLog(now, s, last.Log) // its instance may be gone
+		log := last.Log                                    // its instance may be gone
+		if log == "" && last.Instance != "" && halted(s) { // the controller has yet to save it
+			log = readTail(ctx, now, last.Instance)
+		}
+		sendLog(now, s, log)
 	}
 	if s.Rollout == cluster.RolloutRolledBack && f.Service == s.Name && f.Cause == api.CauseService {
 		text += fmt.Sprintf("; it was rolled back to revision %d", s.Revision)
@@ -130,12 +134,17 @@ func (w *watch) report(ctx context.Context, now *Project, f api.ServiceFailure) 
 	if f.Instance == "" || f.Cause == api.CauseStart || silent >= 0 {
 		return &Failure{f, text, "ciao explain service " + s.Name}
 	}
+	sendLog(now, s, readTail(ctx, now, f.Instance))
+	return &Failure{f, text, "ciao compose logs " + composeName(s)}
+}
+
+// readTail returns the end of an instance's log, as far as it can be read.
+func readTail(ctx context.Context, now *Project, instance string) string {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	var tail strings.Builder
-	_ = now.Client.Logs(ctx, f.Instance, client.Logs{Tail: shownLines}, &tail) // the error below matters more
-	sendLog(now, s, tail.String())
-	return &Failure{f, text, "ciao compose logs " + composeName(s)}
+	_ = now.Client.Logs(ctx, instance, client.Logs{Tail: shownLines}, &tail) // the failure matters more
+	return tail.String()
 }
 
 // sendLog shows the last lines of a service's log.

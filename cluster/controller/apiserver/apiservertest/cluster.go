@@ -56,7 +56,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	a.background(func(ctx context.Context) error { return both.Run(ctx, link) })
 	a.background(link.Run)
 	env := loop.Env{Store: a.db, Logger: slog.New(slog.DiscardHandler), Site: a.Controller.Site(), Overcommit: cluster.DefaultOvercommit()}
-	env.Nodes, env.Tasks = a.Controller, a.Controller.RunTask
+	env.Nodes, env.Tasks, env.UpdateWatch = a.Controller, a.Controller.RunTask, time.Millisecond
 	env.Unseal, env.Keys, env.Proxy, env.Address = a.secrets.OpenRepository, a.secrets, a.Controller.ConnectProxy, a.Address
 	a.background(func(ctx context.Context) error { return leader.Run(ctx, env, nil) })
 	a.hub = hub

@@ -14,6 +14,8 @@
 //   - While an update stands still, new instances get the last good revision (revisionOfNew).
 //   - An instance that may still run keeps its place (lingers), unless on_lost gives it up.
 //
+// An update without a stable period ends only after one watch of all its instances (watched).
+//
 // An instance leaves in three steps: it loses its number, it is retired and stopped, and it is
 // deleted. One that is replaced under its own name skips the first.
 package service

@@ -23,6 +23,7 @@ const (
 	runsOnce         guarantee = "on_lost: wait never runs more copies than the count"
 	tellsTheTruth    guarantee = "a settled service has its count of instances, and no others"
 	keepsSite        guarantee = "with start-first, a host always has a working instance, and no other gets requests"
+	staysUp          guarantee = "an update whose program dies within seconds never becomes good"
 	converges        guarantee = "the service converges when the faults end"
 )
 
@@ -130,7 +131,7 @@ func (m *model) checkSteps(before cluster.Service, d decision) (down []outage) {
 			!m.mustLeave(&i.Instance) && len(i.Spec.Volumes) == 0 {
 			m.breaks(keepsSpread, "an instance that has returned is deleted before its check")
 		}
-		if i.Ready() && (!after.Ready() || after.Spec.Health.Port == wrongPort) {
+		if i.Ready() && (!after.Ready() || portOf(after.Spec) == wrongPort) {
 			down = append(down, outage{Instance: i.Instance, evacuated: m.mustLeave(&i.Instance), surplus: !m.wants(i.Number)})
 		}
 	}
@@ -245,6 +246,13 @@ func (m *model) checkSurplus(removed cluster.Instance) {
 	}
 }
 
+// checkGood judges a revision that a plan has found good.
+func (m *model) checkGood(before cluster.Service) {
+	if s := &m.service; s.Current.Good && !before.Current.Good && s.Current.Spec.Image == "dying" {
+		m.breaks(staysUp, "its revision is good")
+	}
+}
+
 // checkStatus judges the state for which --wait waits.
 func (m *model) checkStatus() {
 	s := &m.service
@@ -264,7 +272,7 @@ func (m *model) checkStatus() {
 func (m *model) rests() bool {
 	s := &m.service
 	sound := func(spec cluster.WorkloadSpec) bool {
-		return strings.HasPrefix(spec.Image, "good") && spec.Health.Port != wrongPort
+		return strings.HasPrefix(spec.Image, "good") && portOf(spec) != wrongPort
 	}
 	busy := func(i *modelInstance) bool { return !m.stays(i) || sound(i.Spec) && m.listens(i) && !m.serves(i) }
 	serving := m.count(m.serves)

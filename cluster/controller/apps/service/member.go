@@ -30,6 +30,7 @@ type member struct {
 
 	needs       change // to run the current revision
 	awaited     int    // the routed port on which it has yet to answer during its trial
+	died        bool   // it has gone down during the watch of an update, and has not recovered
 	edited      bool   // it is a step of the plan
 	beyondQuota bool   // it is created even if that exceeds the quota
 }

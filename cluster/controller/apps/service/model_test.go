@@ -80,6 +80,7 @@ func testModel(t *testing.T, first, sequences int) {
 const (
 	modelDeadline = 12 * time.Second
 	startPeriod   = 4 * time.Second // of health checks
+	dyingTime     = 3 * time.Second // of each run of the image "dying"
 	wrongPort     = 81
 	noLimit       = 1 << 30
 )
@@ -102,6 +103,7 @@ type model struct {
 	quota     int64  // MiB
 	secrets   []bool // whether each version works
 	routed    bool   // it is a start-first site; see routes_test.go
+	unchecked bool   // it is a Compose service without a health check or a stable period
 	calm      bool   // every instance takes a step each second
 
 	referee
@@ -126,7 +128,7 @@ func runModel(seed int, tracing bool) *model {
 		secrets: []bool{true},
 		tracing: tracing,
 	}
-	m.routed = seed%4 == 3
+	m.routed, m.unchecked = seed%4 == 3, seed%8 == 2
 	m.create()
 	m.pass(m.random.IntN(12))
 	disturb := m.disturb
@@ -182,6 +184,10 @@ func (m *model) create() {
 			OnFailure: pick(m, "", cluster.PauseOnFailure),
 		},
 	}}
+	if s := &m.service.Spec; m.unchecked {
+		s.Project, s.Labels = "shop", map[string]string{cluster.ComposeProjectLabel: "shop"}
+		s.Update.Stable, spec.Health = new(cluster.Duration), nil
+	}
 	revise(&m.service, cluster.Revision{Recipe: cluster.Recipe{Spec: spec}, Secrets: m.versions()}, m.now)
 	if m.changed = true; m.routed {
 		m.service.Spec.Routes = siteRoutes(80)
@@ -196,6 +202,9 @@ func modelCheck(port int) *cluster.Health {
 	return &cluster.Health{Port: port, Interval: cluster.Duration(time.Second), Timeout: cluster.Duration(time.Second), Retries: 1}
 }
 
+// portOf returns the port of a workload's check, or 0.
+func portOf(spec cluster.WorkloadSpec) int { return cmp.Or(spec.Health, &cluster.Health{}).Port }
+
 func (m *model) versions() map[string]uint64 { return map[string]uint64{"key": uint64(len(m.secrets))} }
 
 // disturb makes one request, or causes or ends one fault.
@@ -207,6 +216,9 @@ func (m *model) disturb() {
 	case 2, 3, 4:
 		m.apply(func(spec *cluster.WorkloadSpec) {
 			spec.Image = pick(m, "unready", "unready", "unstartable", "absent", "crashing")
+			if m.unchecked && spec.Image == "unready" {
+				spec.Image = "dying"
+			}
 		})
 	case 5:
 		m.apply(func(spec *cluster.WorkloadSpec) { spec.Health = modelCheck(pick(m, 80, wrongPort, wrongPort, 82)) })
@@ -262,12 +274,14 @@ func (m *model) disturb() {
 
 func (m *model) apply(edit func(*cluster.WorkloadSpec)) {
 	next := m.service.Current
-	edit(&next.Spec)
+	if edit(&next.Spec); m.unchecked {
+		next.Spec.Health = nil
+	}
 	if keys, _ := compare(m.service.Current.Recipe, next.Recipe); len(keys) > 0 && m.fits(next.Spec, m.service.Spec.Count) {
 		next.Secrets = m.versions()
 		revise(&m.service, next, m.now)
 		m.retried()
-		m.say("apply revision %d: %s, port %d, %d MiB", m.service.Current.Number, next.Spec.Image, next.Spec.Health.Port, next.Spec.Requirements.MemoryMiB)
+		m.say("apply revision %d: %s, port %d, %d MiB", m.service.Current.Number, next.Spec.Image, portOf(next.Spec), next.Spec.Requirements.MemoryMiB)
 	}
 }
 
@@ -482,6 +496,7 @@ func (m *model) commit(d decision) bool {
 	before := m.service
 	m.service, m.due = d.row, d.due
 	down := m.checkSteps(before, d)
+	m.checkGood(before)
 	for k := range d.steps {
 		after := &d.steps[k].after
 		if at := slices.IndexFunc(m.instances, func(i *modelInstance) bool { return i.ID == after.ID }); at >= 0 {
@@ -506,7 +521,7 @@ func (m *model) commit(d decision) bool {
 
 // works reports whether an instance would pass its check.
 func (i *modelInstance) works() bool {
-	return strings.HasPrefix(i.Spec.Image, "good") && i.Spec.Health.Port != wrongPort && i.secretWorks
+	return (strings.HasPrefix(i.Spec.Image, "good") || i.Spec.Image == "dying") && portOf(i.Spec) != wrongPort && i.secretWorks
 }
 
 // step does what the reconciler, the node and the CNCI do next, and reports whether the row has
@@ -528,6 +543,9 @@ func (m *model) step(i *modelInstance, quick bool) bool {
 		if enter(cluster.Stopping); served {
 			m.checkOutage(down)
 		}
+		return true
+	case i.State == cluster.Active && i.Desired == cluster.WantActive && i.Spec.Image == "dying" && m.now.Sub(i.Changed) >= dyingTime:
+		exit(&i.Instance, m.now)
 		return true
 	case i.State == cluster.Active && i.Desired == cluster.WantActive:
 		if !quick && i.Probe.Status == "" || m.cnciAway {

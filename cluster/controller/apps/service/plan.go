@@ -28,6 +28,8 @@ type situation struct {
 	now   time.Time
 	since time.Time // when this leader began; deadlines do not run without one
 
+	watch time.Duration // as loop.Env.UpdateWatch
+
 	limit   int          // most steps
 	refused map[int]bool // numbers whose step the store has just refused
 	refusal string       // why it refused the first
@@ -71,6 +73,7 @@ func plan(s situation) decision {
 func (p *planner) maintain() {
 	p.notePins()
 	p.noteAnswers()
+	p.noteDeaths()
 	p.noteFailing()
 	if p.noteDependencies() || !p.service.Waits() && (p.rotate() || p.reopen() || p.abandonPull() || p.judge() || p.saveFailedLog()) {
 		return
@@ -202,7 +205,7 @@ func (p *planner) note() {
 		if m.passing() && !m.Member.Served && p.edit(m) {
 			m.Member.Served = true
 		}
-		if m.onTrial() && p.passes(m, updating) && p.hasStayedUp(m, proven) && p.edit(m) {
+		if m.onTrial() && !m.died && p.passes(m, updating) && p.hasStayedUp(m, proven) && p.edit(m) {
 			m.Member.Trial, m.Member.Rechecking = time.Time{}, false
 			if m.Spec.Pull == cluster.PullAlways {
 				m.Spec.Pull = cluster.PullNewer // a later move must not depend on the registry

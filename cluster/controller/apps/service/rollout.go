@@ -142,6 +142,9 @@ func (p *planner) judge() bool {
 	}
 	for _, m := range p.staying() {
 		switch {
+		case p.crashFails(m):
+			p.fail(m, m.Name+" has not stayed up: "+cmp.Or(m.Reason, "it has exited, and was restarted"))
+			return true
 		case !m.onTrial() || m.outdated() || m.good() || m.Desired != cluster.WantActive:
 		case m.ended():
 			p.fail(m, m.Name+" has exited with code 0, so nothing answers its route")
@@ -304,7 +307,11 @@ func (p *planner) noteObstacle() {
 // conclude records the end of an update.
 func (p *planner) conclude() {
 	s := &p.service
-	if s.Waits() || s.Obstacle.Reason != "" || p.inFlight() > 0 {
+	if p.diedYoung() {
+		s.Current.Good = false
+		return
+	}
+	if s.Waits() || s.Obstacle.Reason != "" || p.inFlight() > 0 || p.watching() {
 		return
 	}
 	staying := p.staying()

@@ -47,7 +47,7 @@ func (a *agenda) addAll(services iter.Seq[cluster.Service]) {
 }
 
 func (a *agenda) planNext(ctx context.Context, tenant, id string) {
-	d, err := advance(ctx, a.env, id, situation{since: a.since, cutOff: a.cutOff})
+	d, err := advance(ctx, a.env, id, situation{since: a.since, cutOff: a.cutOff, watch: a.env.UpdateWatch})
 	switch {
 	case err != nil && ctx.Err() == nil:
 		a.env.Logger.Warn("cannot advance a service; retrying", slog.String("service", id), slog.Any("error", err))

@@ -110,6 +110,8 @@ func (r *roster) reason(status Status) (summary, detail string) {
 		return fmt.Sprintf("%swaits for %s to stay ready for %s", progress, trial.Name, s.Policy().Stable), ""
 	case trial != nil && s.Rollout.Active():
 		return progress + "waits for " + trial.Name + " to stay ready", ""
+	case s.Rollout.Active() && status.Settled && len(r.watched()) > 0:
+		return progress + "waits for its instances to stay up", ""
 	case kept != nil:
 		return keeps(kept), ""
 	}

@@ -28,9 +28,10 @@ type world struct {
 	*testing.T
 	db    *store.DB
 	env   loop.Env
-	sick  map[string]bool // names of instances that fail their check
-	turn  int             // of the nodes
-	floor int             // the service must not take its ready instances below this
+	sick  map[string]bool          // names of instances that fail their check
+	lives map[string]time.Duration // how long the programs of images run, unless for ever
+	turn  int                      // of the nodes
+	floor int                      // the service must not take its ready instances below this
 }
 
 func inWorld(t *testing.T, story func(w *world)) {
@@ -274,6 +275,8 @@ func (w *world) step(tx store.Tx, i cluster.Instance) (err error) {
 		}
 		i.Node = node.ID
 		state.Enter(&i, cluster.Scheduled, "", now)
+	case i.State == cluster.Active && w.lives[i.Spec.Image] > 0 && now.Sub(i.Changed) >= w.lives[i.Spec.Image]:
+		exit(&i, now)
 	case i.State != cluster.Active:
 		i.Bound, i.ImageVolumes = true, cluster.NoImageVolumes
 		if strings.HasPrefix(i.Spec.Image, "postgres") {
@@ -290,6 +293,23 @@ func (w *world) step(tx store.Tx, i cluster.Instance) (err error) {
 		return err
 	}
 	return errors.Join(err, state.Instances.Put(tx, i))
+}
+
+// exit ends the program of an instance, which its node restarts if on_exit says so. Only that of
+// the image "task…" succeeds.
+func exit(i *cluster.Instance, now time.Time) {
+	code := 1
+	if strings.HasPrefix(i.Spec.Image, "task") {
+		code = 0
+	}
+	if !i.Spec.OnExit.Restarts(&code) {
+		state.Enter(i, cluster.Exited, fmt.Sprint("code ", code), now)
+		i.ExitCode = &code
+		return
+	}
+	state.Enter(i, cluster.Starting, "code 1", now)
+	state.NoteCrash(i, i.Crashes() == 0, now)
+	i.Restarts++
 }
 
 // volumes lists the volumes, each with its instance and position.
