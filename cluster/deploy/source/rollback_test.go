@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/cluster/node/driver/simulate"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -255,4 +256,19 @@ func TestRollbackNeverDeploysThePlaceholder(t *testing.T) {
 	require.NoError(t, f.upWith(local))
 	require.NoError(t, f.upWith(local, "compose.yaml", strings.Replace(text, "web:1", "web:2", 1)))
 	wantError(t, f.checkRollback(0, Options{}).Err(), cluster.ErrConflict, "KEY")
+}
+
+func TestRollbackEndsTheWarningOfAFailedUpdate(t *testing.T) {
+	f, local := newFixture(t), compose.Options{WorkingDir: checkout(t, "compose.yaml", quick)}
+	f.mustUp(local, project.UpOptions{})
+	wantError(t, f.upWith(local, "compose.yaml", quick+"    command: exit 1\n"), cluster.ErrConflict, "has failed")
+	warning := func() *cluster.Concern {
+		p, err := nouns.Projects.Get(f.c, f.Context(), "shop")
+		require.NoError(t, err)
+		return p.Attention
+	}
+	f.api.Until("it is rolled back", func() bool { c := warning(); return c != nil && c.Cause == cluster.CauseRolledBack })
+	if f.rollBack(1); warning() != nil {
+		t.Errorf("after the rollback of the project: %+v", warning())
+	}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// rollbackNotice is how long an automatic rollback needs attention, unless an update follows.
+// rollbackNotice is how long an automatic rollback needs attention, unless an update or a
+// deployment follows.
 const rollbackNotice = 24 * time.Hour
 
 // Members summarizes the instances of a service or a job.
@@ -24,6 +25,9 @@ type Members struct {
 	FailedPull cluster.ImagePull
 	// Reversible is true if a rollback undoes their unfinished update and nothing else.
 	Reversible bool
+	// Accepted is true if the project has since been deployed with the workload that a rollback has
+	// returned to.
+	Accepted bool
 }
 
 // Blocker is the failed dependency that a service waits for. It is zero if there is none.
@@ -71,7 +75,7 @@ func Service(s cluster.Service, m Members, blocker Blocker, now time.Time) *clus
 	case s.Obstacle.Reason != "":
 		next := step("Remove the obstacle; the service then continues", "explain", "service", s.Name)
 		return concern(severity, cluster.CauseBlocked, ready+"; it is blocked", s.Obstacle.Reason, s.Obstacle.Since, next)
-	case automatic && r.State == cluster.RolloutRolledBack && now.Sub(r.Changed) < rollbackNotice && s.Spec.Count > 0:
+	case automatic && r.State == cluster.RolloutRolledBack && now.Sub(r.Changed) < rollbackNotice && s.Spec.Count > 0 && !m.Accepted:
 		summary := fmt.Sprintf("%s; an update has failed, and was rolled back to revision %d", ready, s.Current.Number)
 		return concern(cluster.Warning, cluster.CauseRolledBack, summary, r.Reason, r.Started, afterFailure(s, m))
 	}

@@ -187,7 +187,7 @@ func (s Survey) service(row cluster.Service, g *group) *cluster.Concern {
 		}
 	}
 	members := s.members(g)
-	members.Reversible = service.Reversible(row)
+	members.Reversible, members.Accepted = service.Reversible(row), s.rollbackAccepted(row)
 	if c := attention.Service(row, members, blocker, s.Now); c != nil {
 		return c
 	}
@@ -195,6 +195,19 @@ func (s Survey) service(row cluster.Service, g *group) *cluster.Concern {
 		return attention.Unpublished(row, len(open), problem)
 	}
 	return cmp.Or(s.otherImage(row, g), s.crowding(row, g))
+}
+
+// rollbackAccepted reports whether a deployment has succeeded since a service was rolled back, and
+// has withdrawn the workload that failed. A deployment of other services leaves that stored.
+func (s Survey) rollbackAccepted(row cluster.Service) bool {
+	if row.Rollout.State != cluster.RolloutRolledBack {
+		return false
+	}
+	source, noSource := state.Sources.Find(s.Store, row.Tenant, row.Spec.Project)
+	stored, noWorkload := state.Workloads.Get(s.Store, row.Current.Workload)
+	stored.Spec.OnExit = row.Current.Spec.OnExit // a service has another default
+	return noSource == nil && noWorkload == nil && source.State == cluster.SourceDeployed && source.Changed.After(row.Rollout.Started) &&
+		len(state.Differences(stored.Spec, row.Current.Spec)) == 0
 }
 
 // otherImage finds an instance that runs another version of its image than was deployed.
