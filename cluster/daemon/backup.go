@@ -144,6 +144,9 @@ func (e Environment) replace(ctx context.Context, rows iter.Seq2[store.RawRow, e
 	if err := e.checkOthersStopped(ctx, former); err != nil {
 		return "", err
 	}
+	if force {
+		rows = withMessagesOf(e.storedChannels(ctx), rows)
+	}
 	if kept, err = e.replaceRows(ctx, withoutControllers(rows, &former), force); err != nil {
 		return kept, err
 	}
