@@ -22,15 +22,22 @@ func (l Layout) digest(name, disk string) (string, error) {
 	if digest, same := strings.CutPrefix(string(noted), identity+" "); same {
 		return digest, nil
 	}
-	file, err := os.Open(disk)
+	digest, err := fileDigest(disk)
+	if err != nil {
+		return "", err
+	}
+	return digest, replaceFile(l.digestFile(name), []byte(identity+" "+digest), 0o600)
+}
+
+func fileDigest(name string) (string, error) {
+	file, err := os.Open(name)
 	if err != nil {
 		return "", err
 	}
 	defer file.Close()
 	sum := sha256.New()
 	if _, err := io.Copy(sum, file); err != nil {
-		return "", fmt.Errorf("read %s: %w", disk, err)
+		return "", fmt.Errorf("read %s: %w", name, err)
 	}
-	digest := "sha256:" + hex.EncodeToString(sum.Sum(nil))
-	return digest, replaceFile(l.digestFile(name), []byte(identity+" "+digest), 0o600)
+	return "sha256:" + hex.EncodeToString(sum.Sum(nil)), nil
 }

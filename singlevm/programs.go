@@ -9,11 +9,13 @@ import (
 	"syscall"
 )
 
+var daemonPrograms = []string{"ciao", "singlevm"}
+
 // copyPrograms gives the daemons their own copies of the programs. So a running build never breaks
 // the restart of a daemon, and a checkout on a slow file system, such as a share of a VM's host, is
 // read only once.
 func (s *Setup) copyPrograms() error {
-	for _, name := range []string{"ciao", "singlevm"} {
+	for _, name := range daemonPrograms {
 		if err := copyProgram(s.program(name), s.layout.program(name)); err != nil {
 			return fmt.Errorf("copy the program %s: %w", name, err)
 		}
@@ -70,4 +72,20 @@ func isCopy(file string, original os.FileInfo) bool {
 func sealed(name string) bool {
 	var file syscall.Stat_t
 	return syscall.Lstat(name, &file) == nil && file.Uid == 0 && file.Mode == syscall.S_IFREG|0o555
+}
+
+// isSuperseded reports whether a program is newer than its copy, and differs from it. A build
+// renews the time of a program even if it changes nothing.
+func isSuperseded(copied, program string) bool {
+	have, noCopy := os.Stat(copied)
+	wanted, noProgram := os.Stat(program)
+	switch {
+	case noCopy != nil || noProgram != nil || !wanted.ModTime().After(have.ModTime()):
+		return false
+	case have.Size() != wanted.Size():
+		return true
+	}
+	old, _ := fileDigest(copied) // if it is unreadable, a new copy helps too
+	current, err := fileDigest(program)
+	return err == nil && old != current
 }

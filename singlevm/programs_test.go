@@ -4,7 +4,9 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -19,6 +21,27 @@ func TestOnlySealedProgramsAreLinked(t *testing.T) {
 		require.NoError(t, err)
 		if made, err := os.Stat(to); err != nil || made.Size() != source.Size() || os.SameFile(source, made) != linked {
 			t.Errorf("mode %o: %+v, %v", mode, made, err)
+		}
+	}
+}
+
+func TestStatusNoticesANewBuild(t *testing.T) {
+	for name, c := range map[string]struct {
+		text  string
+		after time.Duration
+		want  bool
+	}{
+		"a new build":               {"program 2", time.Hour, true},
+		"a build without a change":  {"program 1", time.Hour, false},
+		"an older installed binary": {"program 0", -time.Hour, false},
+	} {
+		s, err := New(Config{Directory: t.TempDir(), Programs: t.TempDir(), TimeScale: 1})
+		require.NoError(t, err)
+		ciao, built := s.program("ciao"), time.Now().Add(c.after)
+		require.NoError(t, errors.Join(os.WriteFile(ciao, []byte("program 1"), 0o755), copyProgram(ciao, s.layout.program("ciao")),
+			os.WriteFile(ciao, []byte(c.text), 0o755), os.Chtimes(ciao, built, built)))
+		if got := s.outdatedNote(); strings.Contains(got, "singlevm setup") != c.want {
+			t.Errorf("%s: the note is %q", name, got)
 		}
 	}
 }

@@ -28,12 +28,23 @@ func (c *commands) status() *cli.Command {
 			if allDown(daemons) {
 				return fmt.Errorf("%w: the cluster is down; `%s` starts it again, with its data", cluster.ErrUnavailable, s.layout.startCommand())
 			}
+			if note := s.outdatedNote(); note != "" {
+				fmt.Fprintln(c.streams.Err, "note:", note)
+			}
 			if i := slices.IndexFunc(daemons, func(d supervise.Status) bool { return !d.Running }); i >= 0 {
 				return fmt.Errorf("%w: %s is down; `%s` may say why", cluster.ErrUnavailable, daemons[i].Name, s.layout.command("logs %s", daemons[i].Name))
 			}
 			return nil
 		}),
 	})
+}
+
+// outdatedNote says how to update daemons that run an older build. It is empty if none does.
+func (s *Setup) outdatedNote() string {
+	if !slices.ContainsFunc(daemonPrograms, func(name string) bool { return isSuperseded(s.layout.program(name), s.program(name)) }) {
+		return ""
+	}
+	return fmt.Sprintf("the daemons are older than the binaries in %s; `%s` updates them", s.config.Programs, s.layout.command("setup"))
 }
 
 func allDown(daemons []supervise.Status) bool {
