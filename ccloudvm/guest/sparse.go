@@ -116,21 +116,3 @@ func block(h *tar.Header, kind byte) ([]byte, error) {
 	copy(raw[sumAt:sumEnd], fmt.Sprintf("%06o\x00 ", sum))
 	return raw, nil
 }
-
-// writeSparse writes size bytes and leaves holes where they are zeros.
-func writeSparse(f *os.File, r io.Reader, size int64) error {
-	buffer, zeros := make([]byte, 64<<10), make([]byte, 64<<10)
-	for at := int64(0); at < size; {
-		n, err := io.ReadFull(r, buffer[:min(int64(len(buffer)), size-at)])
-		if err != nil {
-			return err
-		}
-		if !bytes.Equal(buffer[:n], zeros[:n]) {
-			if _, err := f.WriteAt(buffer[:n], at); err != nil {
-				return err
-			}
-		}
-		at += int64(n)
-	}
-	return f.Truncate(size)
-}

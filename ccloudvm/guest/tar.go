@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/untar"
 )
 
 // pack writes source, and everything below it, as one tar entry named entry. A symbolic link is
@@ -77,8 +79,7 @@ func packOne(t *tar.Writer, w io.Writer, name, inside string, d fs.DirEntry) err
 }
 
 // unpack reads a tar stream with one entry and puts it at destination, or into it under name where
-// it is a directory. It unpacks beside the destination and renames. os.Root keeps a hostile stream
-// inside.
+// it is a directory. It unpacks beside the destination and renames.
 func unpack(r io.Reader, destination, name string) error {
 	final := destination
 	if final == "" {
@@ -204,7 +205,7 @@ func finish(final string, directories []*tar.Header) error {
 	}
 	defer root.Close()
 	for _, h := range slices.Backward(directories) {
-		name := "." + strings.TrimPrefix(clean(h.Name), entry)
+		name := "." + strings.TrimPrefix(h.Name, entry)
 		if err := errors.Join(root.Chtimes(name, h.ModTime, h.ModTime), root.Chmod(name, h.FileInfo().Mode().Perm())); err != nil {
 			return err
 		}
@@ -219,55 +220,26 @@ func extract(r io.Reader, dir string) (directories []*tar.Header, err error) {
 		return nil, err
 	}
 	defer root.Close()
-	t := tar.NewReader(r)
-	for {
-		h, err := t.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return nil, err
-		}
-		if top, _, _ := strings.Cut(h.Name, "/"); top != entry {
-			return nil, fmt.Errorf("the guest sent %q, which was not requested", h.Name)
-		}
-		if err := extractOne(root, t, h); err != nil {
-			return nil, err
-		}
-		if h.Typeflag == tar.TypeDir {
-			directories = append(directories, h)
-		}
+	err = untar.Extract(root, tar.NewReader(r), untar.Options{
+		Sparse: true,
+		Edit: func(h *tar.Header) (bool, error) {
+			h.Name = path.Clean(h.Name)
+			if top, _, _ := strings.Cut(h.Name, "/"); top != entry {
+				return false, fmt.Errorf("the guest sent %q, which was not requested", h.Name)
+			}
+			return true, nil
+		},
+		Metadata: func(dir *os.Root, name string, h *tar.Header) error {
+			if h.Typeflag == tar.TypeDir {
+				directories = append(directories, h)
+			} else if h.Typeflag != tar.TypeSymlink {
+				return dir.Chmod(name, h.FileInfo().Mode().Perm())
+			}
+			return nil
+		},
+	})
+	if err == nil {
+		_, err = io.Copy(io.Discard, r) // the padding; the sender fails unless it is read
 	}
-	// Drain read the padding, or the sender fails.
-	_, err = io.Copy(io.Discard, r)
 	return directories, err
-}
-
-func clean(name string) string { return path.Clean(name) }
-
-func extractOne(root *os.Root, t *tar.Reader, h *tar.Header) error {
-	name := clean(h.Name)
-	switch h.Typeflag {
-	case tar.TypeDir:
-		return root.MkdirAll(name, 0o700)
-	case tar.TypeSymlink:
-		return root.Symlink(h.Linkname, name)
-	case tar.TypeLink:
-		return root.Link(clean(h.Linkname), name)
-	case tar.TypeReg:
-		return extractFile(root, t, h, name)
-	}
-	return nil // sockets, pipes and devices are not copied
-}
-
-func extractFile(root *os.Root, t *tar.Reader, h *tar.Header, name string) error {
-	f, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	err = writeSparse(f, t, h.Size)
-	if err := errors.Join(err, f.Chmod(h.FileInfo().Mode().Perm()), f.Close()); err != nil {
-		return err
-	}
-	return root.Chtimes(name, h.ModTime, h.ModTime)
 }

@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path"
-	"strings"
 	"syscall"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/node/storage"
 	"github.com/ciaocloud/ciao/cluster/node/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/node/storage/xattr"
+	"github.com/ciaocloud/ciao/internal/untar"
 )
 
 // fillDisk makes a disk with at least the given size. The upload has already checked that the image
@@ -54,8 +53,8 @@ func (d *Driver) run(ctx context.Context, program string, args ...string) error 
 	return disk.Run(ctx, command, nil)
 }
 
-// unpack unpacks an archive below a directory. Nothing in the archive can lead outside. It leaves
-// out everything but files, directories and links, because a device would be the node's.
+// unpack extracts an archive below a directory, with its owners, modes and extended attributes.
+// Files keep their times, because replicas must serve the same ETag.
 func unpack(ctx context.Context, archive, directory string) error {
 	file, err := os.Open(archive)
 	if err != nil {
@@ -67,53 +66,26 @@ func unpack(ctx context.Context, archive, directory string) error {
 		return err
 	}
 	defer root.Close()
-	reader := tar.NewReader(file)
-	for {
-		header, err := reader.Next()
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return fmt.Errorf("%w: cannot read the archive: %w", cluster.ErrInvalid, err)
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		}
-		if err := unpackOne(root, header, reader); err != nil {
-			return fmt.Errorf("unpack %q: %w", header.Name, err)
-		}
-	}
-}
-
-func unpackOne(root *os.Root, header *tar.Header, content io.Reader) error {
-	name := strings.TrimPrefix(path.Clean("/"+header.Name), "/")
-	if name == "" {
-		return setMetadata(root, ".", header)
-	}
-	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
+	err = untar.Extract(root, tar.NewReader(file), untar.Options{
+		FollowLinks: true,
+		Metadata:    setMetadata,
+		Edit: func(h *tar.Header) (bool, error) {
+			if h.Name = "." + path.Clean("/"+h.Name); h.Typeflag == tar.TypeLink {
+				h.Linkname = "." + path.Clean("/"+h.Linkname)
+			}
+			return true, context.Cause(ctx)
+		},
+	})
+	if err == nil || ctx.Err() != nil || errors.As(err, new(*untar.Error)) {
 		return err
 	}
-	var err error
-	switch header.Typeflag {
-	case tar.TypeDir:
-		err = root.MkdirAll(name, 0o755)
-	case tar.TypeReg, tar.TypeGNUSparse:
-		if err = unpackFile(root, name, content); err == nil {
-			err = root.Chtimes(name, time.Time{}, header.ModTime) // replicas must serve the same ETag
-		}
-	case tar.TypeSymlink:
-		return errors.Join(root.Symlink(header.Linkname, name), root.Lchown(name, header.Uid, header.Gid))
-	case tar.TypeLink:
-		return root.Link(strings.TrimPrefix(path.Clean("/"+header.Linkname), "/"), name)
-	default:
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return setMetadata(root, name, header)
+	return fmt.Errorf("%w: cannot read the archive: %w", cluster.ErrInvalid, err)
 }
 
 func setMetadata(root *os.Root, name string, header *tar.Header) error {
+	if header.Typeflag == tar.TypeSymlink {
+		return root.Lchown(name, header.Uid, header.Gid)
+	}
 	file, err := root.Open(name)
 	if err != nil {
 		return err
@@ -121,18 +93,6 @@ func setMetadata(root *os.Root, name string, header *tar.Header) error {
 	defer file.Close()
 	mode := header.FileInfo().Mode() & (os.ModePerm | os.ModeSetuid | os.ModeSetgid | os.ModeSticky)
 	return errors.Join(file.Chown(header.Uid, header.Gid), file.Chmod(mode), xattr.Set(file, xattr.OfMember(header)))
-}
-
-func unpackFile(root *os.Root, name string, content io.Reader) error {
-	if err := root.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err // if a file comes twice, the later one counts
-	}
-	file, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(file, content)
-	return errors.Join(err, file.Close())
 }
 
 // classify recognises a full disk.

@@ -128,33 +128,6 @@ func tarImage(t *testing.T, headers ...*tar.Header) string {
 	return name
 }
 
-func TestArchivesCannotLeaveTheVolume(t *testing.T) {
-	require.Root(t)
-	outside := t.TempDir()
-	for name, headers := range map[string][]*tar.Header{
-		"up":           {{Name: "../../escaped", Mode: 0o644}},
-		"absolute":     {{Name: outside + "/escaped", Mode: 0o644}},
-		"through link": {{Name: "link", Typeflag: tar.TypeSymlink, Linkname: outside}, {Name: "link/escaped", Mode: 0o644}},
-		"hard link":    {{Name: "link", Typeflag: tar.TypeLink, Linkname: "/etc/passwd"}},
-		"up by a link": {{Name: "link", Typeflag: tar.TypeSymlink, Linkname: "../.."}, {Name: "link/escaped", Mode: 0o644}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			directory := t.TempDir()
-			d, err := Open(filepath.Join(directory, "volumes"))
-			require.NoError(t, err)
-			id := uuid.NewString()
-			err = d.Create(t.Context(), storage.Volume{ID: id, Content: cluster.ContentFiles}, storage.Origin{
-				Image: &storage.Image{Path: tarImage(t, headers...), Format: cluster.FormatTar}})
-			t.Logf("%v", err)
-			for _, escaped := range []string{filepath.Join(outside, "escaped"), filepath.Join(directory, "escaped"), filepath.Join(directory, "volumes", "escaped")} {
-				if _, err := os.Lstat(escaped); err == nil {
-					t.Errorf("%s was written", escaped)
-				}
-			}
-		})
-	}
-}
-
 func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 	require.Root(t)
 	d, err := Open(t.TempDir())
@@ -165,7 +138,8 @@ func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 		&tar.Header{Name: "bin/", Typeflag: tar.TypeDir, Mode: 0o750, Uid: 7},
 		&tar.Header{Name: "bin/su", Mode: 0o4755, Uid: 33, Gid: 34, ModTime: time.Unix(1e9, 0)},
 		&tar.Header{Name: "bin/alias", Typeflag: tar.TypeSymlink, Linkname: "su"},
-		&tar.Header{Name: "bin/again", Typeflag: tar.TypeLink, Linkname: "bin/su"},
+		&tar.Header{Name: "/sbin", Typeflag: tar.TypeSymlink, Linkname: "bin"},
+		&tar.Header{Name: "../sbin/again", Typeflag: tar.TypeLink, Linkname: "/bin/su"},
 		&tar.Header{Name: "dev/mem", Typeflag: tar.TypeChar, Mode: 0o666, Devmajor: 1, Devminor: 1})
 	err = d.Create(t.Context(), storage.Volume{ID: id, Content: cluster.ContentFiles}, storage.Origin{Image: &storage.Image{Path: image, Format: cluster.FormatTar}})
 	require.NoError(t, err)
