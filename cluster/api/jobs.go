@@ -56,6 +56,12 @@ type ImageDigests struct {
 	Digests []string `json:"digests" nullable:"false" doc:"two images are the same if they have one of these in common"`
 }
 
+// ImageTag compares the image of a container with the one that its node has under the same tag.
+type ImageTag struct {
+	Running cluster.ImagePin `json:"running,omitzero" required:"false" doc:"absent for an upload, and before the first start"`
+	Moved   cluster.ImagePin `json:"moved,omitzero" required:"false" doc:"the image that has the tag now; absent if that is the same or none"`
+}
+
 // PutJob creates a job, or makes it match. Empty fields take their defaults.
 type PutJob struct {
 	Workload string          `json:"workload" minLength:"1" maxLength:"64" doc:"name or id"`

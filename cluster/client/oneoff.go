@@ -33,6 +33,12 @@ func (c *Client) ImageDigests(ctx context.Context, ref string) ([]string, error)
 	return answer.Digests, err
 }
 
+// ImageTag compares the image of an instance's container with the one that its node has under the
+// same tag.
+func (c *Client) ImageTag(ctx context.Context, ref string) (api.ImageTag, error) {
+	return get[api.ImageTag](ctx, c, "instances/"+url.PathEscape(ref)+"/tag", nil)
+}
+
 // Pull makes a node pull the image of a workload, and returns the image's digests. To do so, the
 // node creates a one-off container that never starts. starting is called with each state of that
 // instance; an error from it ends the wait.

@@ -43,6 +43,11 @@ func (s *Server) registerOneOffs(to audiences) {
 			digests, err := s.config.Controller.ImageDigests(ctx, scopeOf(ctx), in.Ref)
 			return api.ImageDigests{Digests: append([]string{}, digests...)}, err
 		})
+	handle(s, to.tenants, operation("get-image-tag", http.MethodGet, "/instances/{ref}/tag", "Check whether a container's tag has moved on its node", "instances"),
+		func(ctx context.Context, in *readImageDigests) (tag api.ImageTag, err error) {
+			tag.Running, tag.Moved, err = s.config.Controller.MovedTag(ctx, scopeOf(ctx), in.Ref)
+			return tag, err
+		})
 }
 
 func (s *Server) createOneOff(ctx context.Context, tenant string, request api.CreateRun) (j cluster.Job, err error) {

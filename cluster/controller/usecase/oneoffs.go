@@ -2,6 +2,7 @@ package usecase
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -35,6 +36,27 @@ func (c *Controller) ImageDigests(ctx context.Context, scope, ref string) ([]str
 	var answer digestList
 	_, err = stream.Attend(ctx, node, stream.Terminal{Output: &answer, Errors: io.Discard})
 	return strings.Fields(string(answer)), err
+}
+
+// MovedTag asks an instance's node for the image that it has under the instance's tag now. It
+// returns the instance's own image, and the node's if that is another.
+func (c *Controller) MovedTag(ctx context.Context, scope, ref string) (running, tagged cluster.ImagePin, err error) {
+	ctx, cancel := context.WithTimeout(ctx, digestsTimeout)
+	defer cancel()
+	i, err := c.Instance(ctx, scope, ref)
+	if err != nil || !i.Pin.Fixed() {
+		return running, tagged, err
+	}
+	node, err := c.openOnNode(ctx, scope, i.ID, payload.OpenStream{Tag: &payload.Tag{Tenant: i.Tenant, Image: i.Spec.Image}})
+	if err != nil {
+		return running, tagged, err
+	}
+	var answer digestList
+	_, err = stream.Attend(ctx, node, stream.Terminal{Output: &answer, Errors: io.Discard})
+	if err != nil || json.Unmarshal(answer, &tagged) != nil || !tagged.Valid() || !i.Pin.Differs(tagged) {
+		return i.Pin, cluster.ImagePin{}, err
+	}
+	return i.Pin, tagged, nil
 }
 
 type digestList []byte

@@ -26,7 +26,7 @@ const (
 const (
 	uploadedFromOutside = "outside the project's directory, and uploaded to the cluster"
 	becomesVolume       = "replaced by a volume in the cluster, which starts empty; what services write there does not reach this machine"
-	copiedFolder        = "copied into a volume; each up sends your edits of the files in git, `ciao compose watch` sends all as you save them, and what services write does not reach this machine"
+	copiedFolder        = "copied into a volume; up, run, start, restart and exec send your edits, `ciao compose watch` sends them as you save, and only the code that run and exec write comes back"
 	fileCopiedOnce      = "copied into a volume once; your later edits do not reach the services, and what they write does not reach this machine"
 	notUploaded         = "not uploaded, and replaced by a volume that starts empty"
 	UploadCopiedOnce    = "copied into a volume once; later edits of these files do not reach the services (mount with :ro if they should)"
@@ -277,11 +277,11 @@ func (s *service) folder(m *mount) {
 		folder.Kept = t.inspect(store.path).kept
 		if volume.Image = store.name; store.writable {
 			folder.Volume, folder.MountPoints = store.name, t.coveredFolders(store)
-			text := copiedFolder
 			if kind == regularFile {
-				text = fileCopiedOnce
+				t.note(m.key, name, t.worded(fileCopiedOnce, UploadCopiedOnce))
+			} else if t.upload != nil || !t.hasVolume(store.path) {
+				t.note(m.key, name, t.worded(copiedFolder, UploadCopiedOnce))
 			}
-			t.note(m.key, name, t.worded(text, UploadCopiedOnce))
 		}
 		if !t.inProject(store.path) {
 			t.note(m.key, name, uploadedFromOutside)

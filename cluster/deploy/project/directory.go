@@ -87,6 +87,16 @@ func (p *Project) CheckFolders(files *compose.Project) error {
 	return nil
 }
 
+// CheckTwin refuses the deletion of data from a second copy of the project on this machine, if up
+// is refused there because of the first one's mounted folders.
+func (p *Project) CheckTwin() error {
+	folders := where(p.Volumes, func(v api.Volume) bool { return v.Project == p.Name && compose.IsFolderVolume(p.Name, v.Name) })
+	if len(folders) == 0 || !p.hasTwin() {
+		return nil
+	}
+	return p.twinError(strings.Join(namesOf(folders, volumeName), ", "))
+}
+
 // hasTwin reports whether the project's recorded directory is another one on this machine, and the
 // user has not said that both are the same project.
 func (p *Project) hasTwin() bool {

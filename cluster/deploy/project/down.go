@@ -118,8 +118,13 @@ func (t *Teardown) Run(ctx context.Context) error {
 	return err
 }
 
-// checkFolderDeletion refuses to delete mounted folders that may be another directory's.
+// checkFolderDeletion refuses to delete data that may be another directory's.
 func (t *Teardown) checkFolderDeletion() error {
+	if t.options.Volumes || t.options.Uploads {
+		if err := t.CheckTwin(); err != nil {
+			return err
+		}
+	}
 	doomed := where(t.Volumes, func(v api.Volume) bool { return t.concerns(v) && t.isFolder(v) && t.keeps(v) == 0 })
 	names := strings.Join(namesOf(doomed, volumeName), ", ")
 	switch {

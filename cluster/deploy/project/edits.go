@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config/machine"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/edits"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
 
 // FolderCopied says that up has copied a writable folder into a new volume.
@@ -19,12 +22,94 @@ type FolderCopied struct{ Directory string } // of the project
 // DeployEvent makes it a deploy.Event.
 func (FolderCopied) DeployEvent() {}
 
-// maxListedEdits bounds the files that a dry run lists for one folder.
-const maxListedEdits = 100
+// Bounds of the files that are named for one folder, in a dry run and otherwise.
+const maxListedEdits, maxNamedEdits = 100, 3
 
 // writtenFolders returns the mounted directories of the user's machine that are kept in volumes.
 func writtenFolders(files *compose.Project) []compose.WrittenPath {
 	return where(files.Written, func(w compose.WrittenPath) bool { return !w.Folder.File && !machine.IsUpload(files.Machine) })
+}
+
+// Mounts says how a command that applies no Compose file finds the files that services mount. The
+// zero value finds none.
+type Mounts struct {
+	// Load translates the files for the services with these Compose names, without their
+	// dependencies. It returns nil if there are no files.
+	Load func(services []string) (*compose.Project, error)
+	// Incidental is as in [DownOptions].
+	Incidental bool
+	Supply     supply.Options
+}
+
+// mountsFiles reports whether a service may have anything from the user's machine.
+func (p *Project) mountsFiles(s api.Service) bool {
+	w := p.Workloads[s.Workload]
+	return len(w.Files)+len(w.Secrets) > 0 || slices.ContainsFunc(w.Volumes, func(v api.VolumeSpec) bool {
+		return v.Image != "" || compose.IsFolderVolume(p.Name, v.Volume)
+	})
+}
+
+// sendFolders sends the edits of the writable folders that services mount. It returns the files of
+// those services, or nil if there are none.
+func (p *Project) sendFolders(ctx context.Context, selected []api.Service, m Mounts) (*compose.Project, error) {
+	mounting := where(selected, p.mountsFiles)
+	if len(mounting) == 0 || m.Load == nil || m.Incidental && p.away() {
+		return nil, nil
+	}
+	files, err := m.Load(namesOf(mounting, composeName))
+	if err == nil && files != nil {
+		err = supply.SettleAsDeployed(ctx, p.Client, files)
+	}
+	if err != nil && ctx.Err() == nil {
+		p.warn("the services keep the mounted files of the last up: %v", err)
+	}
+	if err != nil || files == nil {
+		return nil, ctx.Err()
+	}
+	if p.hasTwin() && len(writtenFolders(files)) > 0 {
+		p.note("the mounted folders are those of %s, so the edits of this directory are not sent", p.home())
+		return files, nil
+	}
+	return files, p.SendEdits(ctx, files, edits.Tracked)
+}
+
+// Exec sends the edits of a service's writable folders, calls run, and then fetches the code that
+// has been written there. It restarts nothing, and only the project's own directory has edits to
+// send. Its error is that of run, which is called even if the edits cannot be sent.
+func (p *Project) Exec(ctx context.Context, i api.Instance, m Mounts, run func() error) error {
+	s, _ := p.Service(i.Service)
+	m.Incidental = true
+	files, err := p.sendFolders(ctx, []api.Service{s}, m)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	} else if err != nil {
+		p.warn("%v", err)
+		return run()
+	}
+	p.warnOfOldCopies(ctx, files, []api.Service{s})
+	if files != nil {
+		defer p.FetchCode(ctx, files, time.Now())
+	}
+	return run()
+}
+
+// FetchCode brings back the code that a command which began at a time has written to the mounted
+// folders. It reports a failure as a warning, because the command has a result of its own.
+func (p *Project) FetchCode(ctx context.Context, files *compose.Project, began time.Time) {
+	folders := writtenFolders(files)
+	if len(folders) == 0 || ctx.Err() != nil {
+		return
+	}
+	now, err := *p, error(nil)
+	if slices.ContainsFunc(folders, func(w compose.WrittenPath) bool { v, exists := p.volumeOf(w); return !exists || v.Unfilled }) {
+		now.Volumes, err = persistentVolumes(ctx, p.Client)
+	}
+	if err == nil {
+		err = now.sendEdits(ctx, files.Machine, folders, edits.Request{Since: began})
+	}
+	if err != nil && ctx.Err() == nil {
+		p.warn("%v", err)
+	}
 }
 
 // SendEdits sends the edits of the mounted folders to their volumes.
@@ -38,6 +123,7 @@ func (p *Project) sendEdits(ctx context.Context, m machine.Machine, folders []co
 		if !exists {
 			continue
 		}
+		w.Views = slices.Concat(where(w.Views, p.isUsable), where(w.Views, func(v compose.View) bool { return !p.isUsable(v) }))
 		folder := edits.New(p.Client, m, w, v)
 		result, err := folder.Send(ctx, request)
 		if errors.Is(err, errors.ErrUnsupported) {
@@ -50,7 +136,23 @@ func (p *Project) sendEdits(ctx context.Context, m machine.Machine, folders []co
 	return nil
 }
 
+// isUsable reports whether the commands that a message advises would work in a mount.
+func (p *Project) isUsable(v compose.View) bool {
+	return !v.ReadOnly && slices.ContainsFunc(p.Services, func(s api.Service) bool { return composeName(s) == v.Service && p.serves(s) })
+}
+
 func (p *Project) reportEdits(folder *edits.Folder, result edits.Result, dry bool) {
+	tell := func(verb string, names []string) {
+		if len(names) == 0 {
+			return
+		}
+		text := strings.Join(namesOf(names[:min(len(names), maxNamedEdits)], folder.Shown), ", ")
+		if more := len(names) - maxNamedEdits; more > 0 {
+			text += fmt.Sprintf(" and %d more", more)
+		}
+		service, _ := folder.Target(names[0])
+		p.Observer.Send(StatusChanged{service, verb + " " + text})
+	}
 	switch {
 	case dry:
 		for n, name := range slices.Concat(result.Written, result.Deleted) {
@@ -64,16 +166,11 @@ func (p *Project) reportEdits(folder *edits.Folder, result edits.Result, dry boo
 				p.note("would delete %s in %s", target, service)
 			}
 		}
-	case result.Count() > 0:
-		text := "sent " + countFiles(len(result.Written))
-		if len(result.Written) == 0 {
-			text = "deleted " + countFiles(len(result.Deleted))
-		} else if len(result.Deleted) > 0 {
-			text += fmt.Sprint(" and deleted ", len(result.Deleted))
-		}
-		service, _ := folder.Target(slices.Concat(result.Written, result.Deleted)[0])
-		p.Observer.Send(StatusChanged{service, text + " (" + folder.Shown(".") + ")"})
+	default:
+		tell("sent", result.Written)
+		tell("deleted", result.Deleted)
 	}
+	tell("fetched", result.Fetched)
 	for _, text := range result.Notes {
 		p.note("%s", text)
 	}
@@ -83,13 +180,6 @@ func (p *Project) reportEdits(folder *edits.Folder, result edits.Result, dry boo
 	if len(result.Unsettled) > 0 {
 		p.warn("%s was not sent, because it keeps changing; run the command again", folder.Shown(result.Unsettled[0]))
 	}
-}
-
-func countFiles(n int) string {
-	if n == 1 {
-		return "1 file"
-	}
-	return fmt.Sprint(n, " files")
 }
 
 // sendEdits updates the volumes that exist, before any service starts with them.

@@ -15,19 +15,49 @@ import (
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
 
-// Start starts stopped or failed services and their dependencies, and waits until they are up. A
-// timeout of zero waits for as long as they make progress.
+// Start is [Project.StartWith] for a caller that has no files.
 func (p *Project) Start(ctx context.Context, selected []api.Service, timeout time.Duration) error {
+	return p.StartWith(ctx, selected, Mounts{}, timeout)
+}
+
+// StartWith starts the stopped, failed and completed instances of services and of their
+// dependencies, with the current content of their mounts, and waits until they are up. A timeout of
+// zero waits for as long as they make progress.
+func (p *Project) StartWith(ctx context.Context, selected []api.Service, mounts Mounts, timeout time.Duration) error {
 	selected = p.withDependencies(selected)
 	if err := p.checkReachable(ctx, func(v api.Volume) bool { return p.mountedBy(selected, v) }); err != nil {
 		return err
 	}
+	files, err := p.sendFolders(ctx, selected, mounts)
+	if err != nil {
+		return err
+	}
+	p.warnOfOldCopies(ctx, files, where(selected, p.serves))
+	renewal, err := p.prepareRenewal(ctx, files, where(selected, func(s api.Service) bool { return !p.serves(s) }), mounts.Supply)
+	if err != nil {
+		return err
+	}
+	defer renewal.close()
+	reruns, err := p.rerun(ctx, where(selected, IsCompose), renewal.effects())
+	if err != nil {
+		return err
+	}
+	updated, err := renewal.apply(ctx, selected, false)
+	if err != nil {
+		return err
+	}
 	w := newWatch(p)
 	for _, s := range selected {
-		w.expect(s.Name, s.Revision, false)
+		w.expect(s.Name, cmp.Or(updated[s.Name].Revision, s.Revision), updated[s.Name].Effect == cluster.EffectReplace)
 	}
-	_, err := w.wait(ctx, timeout)
+	w.expectReruns(reruns)
+	_, err = w.wait(ctx, timeout)
 	return err
+}
+
+// serves reports whether a service has an instance that runs.
+func (p *Project) serves(s api.Service) bool {
+	return slices.ContainsFunc(p.Instances[s.Name], func(i api.Instance) bool { return i.State == cluster.Active && i.Desired == cluster.WantActive })
 }
 
 // StartStopped follows a manifest's plan that has been applied. If any of its services has a

@@ -130,11 +130,13 @@ type upRun struct {
 	renewed   []string       // names of the services that lose their anonymous volumes, even if they are down
 	rerooted  []string       // names of the services that Recreate updates
 	pulled    []string       // names of the services whose images nodes pull again
+	reruns    reruns
 	isolation isolation
 	begun     bool // the cluster may have been changed
 }
 
 func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
+	movedTags := u.askForTags(ctx)
 	if err := u.settle(ctx); err != nil {
 		return none, err
 	}
@@ -163,6 +165,7 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	defer supplies.Close()
 	u.assumed = supplies.Assumed
 	u.applyPullPolicy(supplies)
+	u.followTags(ctx, supplies, movedTags())
 	if err := u.sizeVolumes(ctx); err != nil {
 		return none, err
 	}
@@ -222,6 +225,7 @@ func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	if err := u.scaleKept(ctx, w); err != nil {
 		return Outcome{}, err
 	}
+	w.expectReruns(u.reruns)
 	if u.Journal != nil {
 		u.Journal.Applied(ctx, p)
 	}
@@ -330,6 +334,9 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 			return nil, conflict("a service was changed while the secrets were stored; review the plan again")
 		}
 		p.Supplied = suppliedResults(supplies)
+	}
+	if u.reruns, err = u.before.rerun(ctx, u.rerunnable(), effects(p)); err != nil {
+		return nil, err
 	}
 	if err := p.Apply(ctx); err != nil {
 		return nil, err

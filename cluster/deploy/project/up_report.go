@@ -92,6 +92,9 @@ func (u *upRun) describeRest() {
 	if len(idle) > 0 {
 		u.before.note("would start %s again", composeNames(idle))
 	}
+	if finished := where(u.rerunnable(), u.before.hasCompleted); len(finished) > 0 {
+		u.before.note("would run %s again", composeNames(finished))
+	}
 }
 
 // summarize lists each service's result, status and published ports.
@@ -108,10 +111,11 @@ func (u *upRun) summarize(p *deploy.Plan, now *Project, w *watch) (all []Service
 	for _, step := range steps {
 		was, existed := u.before.Service(step.Name)
 		is, _ := now.Service(step.Name)
+		_, rerun := u.reruns[step.Name]
 		switch {
 		case existed && was.ID != is.ID, slices.Contains(u.rerooted, step.Name):
 			results[is.Name] = "recreated"
-		case existed && was.Ready+was.Ended < was.Count && !u.edits(step, was):
+		case existed && (was.Ready+was.Ended < was.Count || rerun) && !u.edits(step, was):
 			results[is.Name] = "started"
 		case existed && was.Revision != is.Revision:
 			results[is.Name] = string(api.PutChanged)

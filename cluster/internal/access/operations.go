@@ -52,6 +52,7 @@ var least = map[string]Level{
 	// One-off containers
 	"attach-instance":   Member,
 	"get-image-digests": Member,
+	"get-image-tag":     Member,
 
 	// Files and ports of instances
 	"copy-from-instance":  Member,

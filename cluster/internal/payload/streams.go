@@ -35,6 +35,14 @@ type OpenStream struct {
 	// without Instance
 	Ingress *Ingress `cbor:"120,keyasint,omitempty"`
 	Folder  *Folder  `cbor:"220,keyasint,omitempty"`
+	Tag     *Tag     `cbor:"240,keyasint,omitempty"`
+}
+
+// Tag asks which image a node has under a name. The output is a cluster.ImagePin in JSON, which is
+// empty if the tenant may use none.
+type Tag struct {
+	Tenant string `cbor:"1,keyasint"`
+	Image  string `cbor:"2,keyasint"`
 }
 
 // Folder serves one request of package foldersync on a volume.

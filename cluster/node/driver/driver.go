@@ -285,6 +285,13 @@ type Puller interface {
 	Pull(ctx context.Context, instance Instance) error
 }
 
+// TagResolver is a driver whose images have tags.
+type TagResolver interface {
+	// ResolveTag identifies the image that an instance without a pin would get. It pulls nothing,
+	// and uses the instance's Tenant and Spec.Image. The result is zero if there is none.
+	ResolveTag(ctx context.Context, instance Instance) (cluster.ImagePin, error)
+}
+
 // Logger is a driver that keeps what its instances print.
 type Logger interface {
 	// Logs writes the last lines that the instance printed to w; all of them if lines is negative.

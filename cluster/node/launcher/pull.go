@@ -2,7 +2,9 @@ package launcher
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/internal/payload"
@@ -26,4 +28,15 @@ func (l *Launcher) pull(ctx context.Context, o payload.OpenStream) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w: the pull did not finish within %s", cluster.ErrTimeout, limit))
 	defer cancel()
 	return puller.Pull(ctx, instance)
+}
+
+func resolveTag(ctx context.Context, d driver.Driver, tag payload.Tag, output io.Writer) (err error) {
+	var pin cluster.ImagePin
+	if resolver, able := d.(driver.TagResolver); able {
+		spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: tag.Image}
+		if pin, err = resolver.ResolveTag(ctx, driver.Instance{Tenant: tag.Tenant, Kind: spec.Kind, Spec: spec}); err != nil {
+			return err
+		}
+	}
+	return json.NewEncoder(output).Encode(pin)
 }

@@ -97,6 +97,8 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		return 0, logger.Logs(ctx, o.Instance, lines, o.Logs.Follow, ends.Output)
 	case o.Pull != nil:
 		return 0, l.pull(ctx, o)
+	case o.Tag != nil:
+		return 0, resolveTag(ctx, d, *o.Tag, ends.Output)
 	case o.Copy != nil:
 		return 0, l.copyFiles(ctx, d, o.Instance, *o.Copy, ends)
 	case o.Forward != nil:

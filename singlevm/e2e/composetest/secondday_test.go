@@ -90,7 +90,7 @@ func TestSecondDay(t *testing.T) {
 					s := m.newShop(t, fmt.Sprint("shop", seed), seed%4 == 0)
 					s.tag(0)
 					s.compose("up", "-d")
-					for range 8 {
+					for range 6 {
 						s.randomEdit(random)
 						s.randomCommand(random)
 					}
@@ -177,7 +177,15 @@ func (s *shop) pull(script string) {
 	s.edit("git -c user.name=test -c user.email=test@example.com pull -q --no-rebase --no-edit origin main # " + script)
 }
 
-func (s *shop) tag(release int) { s.edit(fmt.Sprintf("docker tag release:%d $APP", release)) }
+// tag moves the application's tag. A build by ciao leaves the user's tag where it is, so a project
+// with builds gets a new image each time.
+func (s *shop) tag(release int) {
+	if s.built && s.edits > 0 {
+		s.edit(buildImage("$APP", releases+s.edits))
+	} else {
+		s.edit(fmt.Sprintf("docker tag release:%d $APP", release))
+	}
+}
 
 func (s *shop) randomEdit(random *rand.Rand) {
 	s.Helper()

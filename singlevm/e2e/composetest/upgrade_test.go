@@ -46,6 +46,6 @@ services:
 	t.Log("the revisions have adopted their image")
 	m.push(t, w.side, 2)
 	w.edit(strings.Join(w.variables, " ") + ` sh -c 'docker pull -q $IMAGE'`)
-	w.compose("up", "--scale", "worker=2")
+	w.edit(". " + m.ciao()[3] + "; " + m.ciao()[4] + " scale old-worker 2 --wait")
 	w.shows("worker-2", "cat image", "version 1")
 }

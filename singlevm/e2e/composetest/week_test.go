@@ -215,18 +215,50 @@ func TestNoOldCodeStarts(t *testing.T) {
 	w.shows("web-1", "cat conf/a src/ran; stat -c %u src/a", "3 2 3 33")
 }
 
-func TestRollbackNeedsItsImage(t *testing.T) {
+// TestRollbackOfARebuiltTag returns to images that have lost their name.
+func TestRollbackOfARebuiltTag(t *testing.T) {
 	require.Slow(t)
 	if require.RanOnOwnMachine(t, unpackCompose) {
 		return
 	}
 	w := &watcher{T: t, side: newMachine(t).ciaoSide(t, "local")}
 	write(t, w.directory, "compose.yaml", `services: {web: {image: "own:dev", init: true, command: sleep 1d}}`, 0o644, 0)
-	for _, version := range []string{"1", "2"} {
-		w.edit(`printf 'FROM ciao-busybox:local\nENV V=` + version + `' | DOCKER_BUILDKIT=0 docker build -t own:dev -`)
-		w.compose("up", "--force-recreate")
+	deploy := func(release int) {
+		w.edit(buildImage("own:dev", release))
+		w.compose("up")
+		w.shows("web-1", "cat image", fmt.Sprint("release-", release))
 	}
+	deploy(1)
+	deploy(2)
+	w.compose("rollback", "--yes")
+	w.shows("web-1", "cat image", "release-1")
+
+	deploy(3)
+	w.edit("docker image prune -f")
 	if got := w.run("", "rollback", "--yes"); got.code != 4 || !strings.Contains(got.errors, "cannot get the earlier one") {
-		t.Errorf("a rollback to an image without a name: %+v", got)
+		t.Errorf("a rollback to an image that was pruned: %+v", got)
 	}
+}
+
+// TestSecondWorktree has two checkouts of a project that its file names.
+func TestSecondWorktree(t *testing.T) {
+	require.Slow(t)
+	if require.RanOnOwnMachine(t, unpackCompose) {
+		return
+	}
+	m := newMachine(t)
+	first, second := &watcher{T: t, side: m.ciaoSide(t, "first")}, &watcher{T: t, side: m.ciaoSide(t, "second")}
+	for _, w := range []*watcher{first, second} {
+		write(t, w.directory, "compose.yaml", `{name: shop, volumes: {data: {}},
+  services: {web: {image: "ciao-busybox:local", init: true, command: sleep 1d, volumes: [".:/m", "data:/data"]}}}`, 0o644, 0)
+		write(t, w.directory, "code", filepath.Base(w.directory), 0o644, 0)
+	}
+	first.compose("up")
+	first.shows("web-1", "echo rows | tee /data/rows", "rows")
+	for _, command := range []string{"up", "down -v", "rm -fsv"} {
+		if got := second.run("", strings.Fields(command)...); got.code != 4 || !strings.Contains(got.errors, first.directory) {
+			t.Errorf("%s in the second worktree: %+v", command, got)
+		}
+	}
+	second.shows("web-1", "cat /data/rows code", "rows first")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/lists"
@@ -102,10 +103,12 @@ func (m *composer) stop() *cli.Command {
 func (m *composer) start() *cli.Command {
 	var timeout time.Duration
 	flags := append(terminal.IgnoredFlags("wait"), waitTimeoutFlag(&timeout))
-	const usage = "Start stopped or failed services, and wait for them"
+	var mounts project.Mounts
+	const usage = "Start stopped, failed or completed services, and wait for them"
 	command := m.onServices("start", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
-		return p.Start(ctx, selected, timeout)
+		return p.StartWith(ctx, selected, mounts, timeout)
 	})
+	command.Before = func(run *cli.Context) error { mounts = m.mounts(run); return nil }
 	command.Category = stopHelpLine
 	return command
 }
@@ -123,19 +126,28 @@ func (m *composer) restart() *cli.Command {
 			return p.Restart(ctx, selected, o)
 		})
 	command.Before = func(run *cli.Context) error {
-		o.Load = func(services []string) (*compose.Project, error) {
-			options, err := m.options(run, services)
-			if err != nil {
-				return nil, err
-			}
-			options.NoDeps = true
-			files, err := terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
-			if errors.Is(err, compose.ErrNoFile) {
-				return nil, nil
-			}
-			return files, err
-		}
+		o.Load = m.mounts(run).Load
 		return nil
 	}
 	return command
+}
+
+// mounts returns the mounted files for a command that applies no Compose file. They count only in
+// the project's own directory, because another checkout may have older code.
+func (m *composer) mounts(run *cli.Context) project.Mounts {
+	log := terminal.StreamsOf(run).Err
+	mounts := project.Mounts{Incidental: true, Supply: supply.Options{Progress: log, Meter: display.NewProgress(log)}}
+	mounts.Load = func(services []string) (*compose.Project, error) {
+		options, err := m.options(run, services)
+		if err != nil {
+			return nil, err
+		}
+		options.NoDeps = true
+		files, err := terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+		if errors.Is(err, compose.ErrNoFile) {
+			return nil, nil
+		}
+		return files, err
+	}
+	return mounts
 }

@@ -41,6 +41,9 @@ func (m *composer) rm() *cli.Command {
 		&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &volumes, Usage: "also delete their anonymous volumes and VOLUME data"})
 	const usage = "Delete stopped services"
 	return m.onAny("rm", usage, flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) (err error) {
+		if err := p.CheckTwin(); err != nil && volumes {
+			return err
+		}
 		if stop {
 			if err := p.Stop(ctx, selected, nil); err != nil {
 				return err

@@ -5,6 +5,7 @@ import (
 	"io"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/mattn/go-shellwords"
 	"github.com/urfave/cli/v2"
@@ -13,7 +14,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cli/internal/remote"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
-	"github.com/ciaocloud/ciao/cluster/deploy/compose/edits"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -76,7 +76,7 @@ network, and gets none of its traffic. It is deleted when the command ends, unle
 				if err != nil {
 					return err
 				}
-				defer p.RecordTracked(ctx, files, edits.Tracked)
+				defer p.FetchCode(ctx, files, time.Now())
 				if o.Detach {
 					return remote.RunDetached(ctx, p.Client, request, streams, log)
 				}

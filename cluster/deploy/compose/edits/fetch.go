@@ -20,16 +20,11 @@ import (
 
 // This file brings back the code that a command of the user's has written, such as a migration or
 // a lock file. Whoever can write to the volume chooses its names and content. So a file is created
-// only in a directory that git tracks or that the fetch has created, and replaces only the version
+// only in a directory that git lists or that the fetch has created, and replaces only the version
 // that was sent.
 
 // fetchMargin covers the time that a request takes to reach its node.
 const fetchMargin = time.Second
-
-// isAmongCode reports whether a path is in a directory with files that git tracks.
-func (c *comparison) isAmongCode(f *file) bool {
-	return c.git.listed[path.Dir(f.Path)] == tracked && !c.emptied && c.databases.Of(f.Path, true) == ""
-}
 
 // newInVolume returns the selected files that only a service has created.
 func (c *comparison) newInVolume(selected func(*file) bool) []*file {
@@ -40,44 +35,63 @@ func (c *comparison) newInVolume(selected func(*file) bool) []*file {
 }
 
 // fetch writes the code that has changed since Request.Since to the user's folder, and returns the
-// names of its files. Outside git, nothing tells code from data, so it only has them listed.
+// names of its files. Where git lists nothing, code cannot be told from data, so the files are only
+// named in a note.
 func (c *comparison) fetch(ctx context.Context) (fetched []string, err error) {
-	wanted := func(f *file) bool { return c.isAmongCode(f) || c.noGit != nil && c.databases.Of(f.Path, true) == "" }
-	changed := map[string]*file{}
-	for _, f := range c.newInVolume(func(f *file) bool { return wanted(f) && !c.ignored[f.Path] }) {
-		changed[f.Path] = f
-	}
+	candidates := c.newInVolume(func(f *file) bool { return !c.ignored[f.Path] })
 	for _, f := range c.sorted {
-		if f.local != nil && f.local.Typeflag == tar.TypeReg && f.Kind == foldersync.Regular && !f.edited() && !f.untouched() && wanted(f) {
-			changed[f.Path] = f
+		if f.local != nil && f.local.Typeflag == tar.TypeReg && f.Kind == foldersync.Regular && !f.edited() && !f.untouched() {
+			candidates = append(candidates, f)
 		}
 	}
-	if len(changed) == 0 {
+	code, others := map[string]*file{}, map[string]*file{}
+	for _, f := range candidates {
+		switch {
+		case c.databases.Of(f.Path, true) != "":
+		case c.git.listed[path.Dir(f.Path)] != unlisted && !c.emptied:
+			code[f.Path] = f
+		case c.noGit != nil || c.emptied:
+			others[f.Path] = f
+		}
+	}
+	changed, err := c.askForChanged(ctx, slices.Sorted(maps.Keys(others)), 0)
+	for _, f := range changed {
+		c.theirs = append(c.theirs, others[f.Path])
+	}
+	if err != nil || len(code) == 0 {
+		return nil, err
+	}
+	return c.fetchCode(ctx, code)
+}
+
+// askForChanged returns those of some sorted names that have changed since Request.Since.
+func (c *comparison) askForChanged(ctx context.Context, names []string, room int64) ([]foldersync.Fetched, error) {
+	if len(names) == 0 {
 		return nil, nil
 	}
+	response, err := c.ask(ctx, foldersync.Request{Fetch: names, Within: time.Since(c.Since) + fetchMargin, Room: room})
+	return slices.DeleteFunc(response.Fetched, func(f foldersync.Fetched) bool {
+		_, requested := slices.BinarySearch(names, f.Path)
+		return !requested
+	}), err
+}
+
+// fetchCode fetches some files, and then the content of new directories level by level, so that it
+// never reads what git ignores.
+func (c *comparison) fetchCode(ctx context.Context, code map[string]*file) (fetched []string, err error) {
 	root, err := os.OpenRoot(c.local("."))
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
 	var versions []foldersync.Version
-	defer func() { c.sentFromHere().Add(versions) }() // so that the user can delete them again
-	request := foldersync.Request{Fetch: slices.Sorted(maps.Keys(changed))}
-	if c.noGit == nil {
-		request.Room = foldersync.MaxFetched
-	}
-	for left := foldersync.MaxFetchedFiles; len(request.Fetch) > 0 && left > 0; {
-		request.Within = time.Since(c.Since) + fetchMargin
-		response, err := c.ask(ctx, request)
-		if err != nil {
-			return fetched, err
-		}
+	names, room := slices.Sorted(maps.Keys(code)), int64(foldersync.MaxFetched)
+	for left := foldersync.MaxFetchedFiles; len(names) > 0 && left > 0 && err == nil; {
+		var changed []foldersync.Fetched
 		var below []string
-		for _, f := range response.Fetched {
+		changed, err = c.askForChanged(ctx, names, room)
+		for _, f := range changed {
 			switch left--; {
-			case !slices.Contains(request.Fetch, f.Path):
-			case c.noGit != nil:
-				c.theirs = append(c.theirs, changed[f.Path])
 			case !f.Whole || !isPortable(path.Base(f.Path)):
 			case f.Kind == foldersync.Directory && root.Mkdir(f.Path, 0o777) == nil:
 				for _, child := range f.Children {
@@ -85,22 +99,25 @@ func (c *comparison) fetch(ctx context.Context) (fetched []string, err error) {
 						below = append(below, f.Path+"/"+child)
 					}
 				}
-			case f.Kind == foldersync.Regular && c.store(root, f, changed[f.Path]) == nil:
+			case f.Kind == foldersync.Regular && c.store(root, f, code[f.Path]) == nil:
 				content, version := foldersync.Hash(f.Path, f.Kind, "")
 				_, _ = content.Write(f.Content)
-				fetched, versions = append(fetched, f.Path), append(versions, version())
-				request.Room -= int64(len(f.Content))
+				fetched, versions, room = append(fetched, f.Path), append(versions, version()), room-int64(len(f.Content))
 			}
 		}
 		ignored := c.git.ignored(ctx, below)
-		request.Fetch = nil
+		names = nil
 		for _, name := range below {
 			if name = path.Clean(name); !ignored[name] {
-				request.Fetch = append(request.Fetch, name)
+				names = append(names, name)
 			}
 		}
+		slices.Sort(names)
 	}
-	return fetched, nil
+	if len(versions) > 0 { // so that the user can delete them again
+		c.sentFromHere().Add(versions)
+	}
+	return fetched, err
 }
 
 // isPortable reports whether a base name is one on this machine too, and cannot stand for .git on a

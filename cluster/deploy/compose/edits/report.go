@@ -126,7 +126,9 @@ func (c *comparison) noteTheirs() (notes []string) {
 			deleted = append(deleted, f)
 		}
 	}
-	written = append(written, c.newInVolume(func(f *file) bool { return c.Shareable || c.isAmongCode(f) && !c.ignored[f.Path] })...)
+	written = append(written, c.newInVolume(func(f *file) bool {
+		return c.Shareable || c.git.listed[path.Dir(f.Path)] == tracked && !c.emptied && !c.ignored[f.Path] && c.databases.Of(f.Path, true) == ""
+	})...)
 	slices.SortFunc(written, func(a, b *file) int { return cmp.Compare(a.Path, b.Path) })
 	written = slices.Compact(written)
 	if len(written) > 0 {

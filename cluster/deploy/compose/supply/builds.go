@@ -70,27 +70,28 @@ func uploadByHand(b compose.Build) string {
 
 func (s *Supply) prepareBuilds(ctx context.Context) error {
 	for _, b := range s.builds() {
+		retagged := s.retagged(ctx, b.Image, b.Tag) && s.takesNamed(b)
 		if s.pin(b.Image) != "" {
 			if err := s.restore(b.Place, b.Image); err != nil {
 				return config.At(b.Place, err)
 			}
-		} else if s.prebuilt(b) {
+		} else if s.prebuilt(b) && !retagged {
 			s.keep(b.Image)
 			if machine.IsUpload(s.machine) {
 				s.say("note: %s keeps the image that was built for it; `ciao compose up --build` on your own machine builds a new one", b.Service)
 			} else if s.wentBack(b.Image) {
 				s.say("note: %s keeps the earlier image that it went back to; `ciao compose up --build` builds your current files", b.Service)
 			}
-		} else if err := s.prepareBuild(ctx, b); err != nil {
+		} else if err := s.prepareBuild(ctx, b, retagged); err != nil {
 			return config.At(b.Place, fmt.Errorf("build service %s: %w", b.Service, err))
 		}
 	}
 	return nil
 }
 
-func (s *Supply) prepareBuild(ctx context.Context, b compose.Build) error {
+func (s *Supply) prepareBuild(ctx context.Context, b compose.Build, retagged bool) error {
 	if s.takesNamed(b) {
-		if found, err := s.prepareNamed(ctx, b); found || err != nil {
+		if found, err := s.prepareNamed(ctx, b, retagged); found || err != nil {
 			return err
 		}
 	}

@@ -108,6 +108,7 @@ type localImage struct {
 	RepoTags     []string
 	Config       map[string]any
 	RootFS       struct{ Layers []string }
+	Created      string
 
 	flags []string // select this variant of a multi-platform image
 }

@@ -36,7 +36,7 @@ func (s *Supply) takesNamed(b compose.Build) bool {
 }
 
 // prepareNamed supplies the image that a service names, and reports whether there is one.
-func (s *Supply) prepareNamed(ctx context.Context, b compose.Build) (found bool, err error) {
+func (s *Supply) prepareNamed(ctx context.Context, b compose.Build, retagged bool) (found bool, err error) {
 	old := s.images[b.Image]
 	current := old.State == cluster.ImageActive && old.Project == s.name && !s.renamed(b) && s.suits(old, b.Image)
 	pulls := b.Pull != cluster.PullNever && !s.options.NoPull
@@ -85,7 +85,7 @@ func (s *Supply) prepareNamed(ctx context.Context, b compose.Build) (found bool,
 	switch {
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
-	case current:
+	case current && !(retagged && fits):
 		s.keep(b.Image)
 		return true, nil
 	case fits && (!local.built() || s.options.NoBuild): // our build may be of another project's files

@@ -68,7 +68,8 @@ func (s *Supply) preparePull(ctx context.Context, reference string) (string, err
 	if s.pin(name) != "" {
 		return name, s.restore("", name)
 	}
-	if old := s.images[name]; old.State == cluster.ImageActive && s.suits(old, reference) && !s.options.SendImages && !s.options.Pull {
+	renews := s.retagged(ctx, name, reference) || s.options.SendImages || s.options.Pull
+	if old := s.images[name]; old.State == cluster.ImageActive && s.suits(old, reference) && !renews {
 		s.keep(name)
 		return name, nil
 	}

@@ -65,6 +65,7 @@ type Supply struct {
 	hashes  map[string]string               // to record, by volume
 	fills   map[string][]foldersync.Version // the files that new volumes start with
 	uploads []*content                      // that differ from the cluster's
+	tags    map[string]string               // the ids of the user's images, by upload; see retagged
 }
 
 // Prepare builds, packs and checks, and changes nothing in the cluster. The client acts for one
@@ -98,6 +99,7 @@ func newSupply(c *client.Client, project *compose.Project, options Options) *Sup
 		options: options,
 		wanted:  map[string]bool{},
 		hashes:  map[string]string{},
+		tags:    map[string]string{},
 		fills:   map[string][]foldersync.Version{},
 	}
 }
@@ -227,6 +229,7 @@ func (s *Supply) Send(ctx context.Context) error {
 			return config.At(c.place, err)
 		}
 	}
+	s.rememberTags()
 	return s.sendSecrets(ctx)
 }
 

@@ -155,10 +155,14 @@ func (s *imageStore) mark(ctx context.Context, name string) error {
 	if _, marked, err := s.findImage(ctx, mark); marked || err != nil {
 		return err
 	}
+	return s.createEmpty(ctx, mark)
+}
+
+func (s *imageStore) createEmpty(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	const emptyTar = 1024 // bytes, all zero
-	return s.importTar(ctx, bytes.NewReader(make([]byte, emptyTar)), mark)
+	return s.importTar(ctx, bytes.NewReader(make([]byte, emptyTar)), name)
 }
 
 // dropMarkedName removes a marked name from a private image, which then stays private even if

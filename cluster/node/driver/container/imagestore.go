@@ -18,6 +18,7 @@ type imageStore struct {
 	// the cluster.ImagePin of containers without labelPin, by their image
 	unlabelled sync.Map
 	pulled     *pulledImages
+	receipts   sync.Mutex // held while one is made
 }
 
 func newImageStore(c *connection) *imageStore {

@@ -111,6 +111,7 @@ func (d *Driver) retire(ctx context.Context, instance driver.Instance, found con
 	if instance.KeepLog != nil {
 		instance.KeepLog(ctx)
 	}
+	d.images.leaveReceipt(ctx, found.Config.Labels)
 	return classify(doing, d.remove(ctx, instance.ID, found.ID, false, keepVolumes))
 }
 

@@ -140,6 +140,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		return err
 	}
 	if known && d.owns(found.Config.Labels) {
+		d.images.leaveReceipt(ctx, found.Config.Labels)
 		d.discarding.Store(id, ownVolumes(found, nil))
 		if err := d.remove(ctx, id, found.ID, found.State.Running, withVolumes); err != nil {
 			return classify(doing, err)

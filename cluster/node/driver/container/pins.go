@@ -80,11 +80,25 @@ func (s *imageStore) findPinned(ctx context.Context, instance driver.Instance) (
 	if !exists {
 		return "", found, false, err
 	}
-	// A pin may come from a tenant, so it proves nothing. A container of that tenant does.
+	// A pin may come from a tenant, so it proves nothing. A container of that tenant does, and so
+	// does the receipt that one has left.
 	if usable, err = s.shared(ctx, found); !usable && err == nil {
+		_, usable, err = s.findImage(ctx, s.receipt(instance.Tenant, found.ID))
+	}
+	if !usable && err == nil {
 		usable, err = s.isRunBy(ctx, instance.Tenant, found.ID)
 	}
 	return found.ID, found, usable, err
+}
+
+// ResolveTag implements driver.TagResolver.
+func (d *Driver) ResolveTag(ctx context.Context, instance driver.Instance) (cluster.ImagePin, error) {
+	_, found, usable, err := d.images.namedImage(ctx, instance)
+	if !usable || err != nil {
+		return cluster.ImagePin{}, err
+	}
+	found, err = d.images.configs.complete(ctx, found)
+	return d.images.pinOf(instance.Spec.Image, found), classify("look up the image", err)
 }
 
 // isRunBy reports whether a tenant has a container that was made from an image of a registry.
@@ -111,7 +125,7 @@ type absence struct {
 func (s *imageStore) fetchPinned(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	exact, ok := byDigest(instance)
 	if !ok {
-		return errors.New("the node does not have it, and it is from no registry")
+		return errors.New("the image is not on this node, and has no registry to pull from")
 	}
 	s.absent.Range(func(key, value any) bool {
 		if time.Since(value.(absence).since) > absentFor {
