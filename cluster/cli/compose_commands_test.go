@@ -3,6 +3,7 @@ package cli_test
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -34,6 +35,9 @@ func TestComposeStopKillAndDetach(t *testing.T) {
 	says(t, 0, "compose ps --services --status exited --status running", `^slow\nweb\n$`)
 	says(t, 2, "compose ps --status up", `not a status`)
 	says(t, 0, "compose up", `slow +started`)
+	says(t, 0, "show service shop-slow -f {{.revision}}", `^1\n$`)
+
+	says(t, 0, "compose restart -t 0 slow", `^slow: restarting\n.*slow: running\n$`)
 	says(t, 0, "show service shop-slow -f {{.revision}}", `^1\n$`)
 
 	says(t, 0, "compose kill slow", `^slow: killed\n$`)
@@ -106,7 +110,18 @@ func TestComposeExitCodeFrom(t *testing.T) {
 		t.Fatalf("%+v", s)
 	}
 	says(t, 0, "compose ps -a tests", `exited \(7\)`)
-	says(t, 7, "compose up --abort-on-container-failure")
+	says(t, 7, "compose wait migrate tests", `^shop-migrate-1 exited with code 0\nshop-tests-1 exited with code 7\n$`)
+	says(t, 1, "compose wait db", `without an exit code`)
+	for flags, want := range map[string]string{
+		"--no-attach db --no-attach migrate": "shop-tests-1 ",
+		"--attach tests --no-attach tests":   "",
+	} {
+		s := ciao(t, strings.Fields("compose up --abort-on-container-failure "+flags)...)
+		others := slices.ContainsFunc(slices.Collect(strings.Lines(s.out)), func(line string) bool { return !strings.HasPrefix(line, want) })
+		if s.code != 7 || others || (s.out == "") != (want == "") {
+			t.Errorf("%s: %+v", flags, s)
+		}
+	}
 
 	rewrite(t, text, "exit 7", "exit 0")
 	says(t, 0, "compose up --abort-on-container-exit", `tests exited with code 0`)
@@ -244,4 +259,38 @@ func TestComposeSeesNoRenameInAServiceThatIsLeftOut(t *testing.T) {
 	says(t, 0, "compose up a")
 	says(t, 0, "compose down")
 	says(t, 0, "compose up b")
+}
+
+func TestComposeFlagsThatSelectServices(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  db: {image: db}
+  web: {image: web, depends_on: [db], ports: ["80"]}
+  old: {image: web}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose config --images web", `^db\nweb\n$`)
+	if s := ciao(t, "compose", "--progress", "quiet", "up"); s.code != 0 || strings.Contains(s.err, "web: ") {
+		t.Fatalf("%+v", s)
+	}
+	says(t, 0, "compose up --always-recreate-deps web", `db +recreated`, `web +unchanged`)
+	says(t, 0, "compose scale --dry-run web=3")
+	says(t, 0, "compose scale web=2 old=2")
+	says(t, 2, "compose scale web", `write SERVICE=COUNT`)
+	says(t, 0, "compose images web", `ID\nshop-web-1 +web +web +simulated\nshop-web-2 [^\n]*\n$`)
+	says(t, 0, "compose images -q", `^simulated\n$`)
+	if works(t, "compose", "port", "--index", "1", "web", "80") == works(t, "compose", "port", "--index", "2", "web", "80") {
+		t.Error("two instances have the same port")
+	}
+	says(t, 0, "compose logs --index 2 web", `^(shop-web-2 \| [^\n]*\n)+$`)
+	says(t, 0, "compose logs --no-log-prefix -t db", `^(\d{4}-[^|\n]*\n)+$`)
+	says(t, 0, "compose logs --until 2001-01-01", `^$`)
+	says(t, 0, "compose ls -q --filter name=^sh", `^shop\n$`)
+	says(t, 0, "compose ls -q --filter name=other", `^$`)
+	says(t, 0, "compose -f compose.yaml version -f json", `^\{"version":"1.2.3"\}\n$`)
+
+	rewrite(t, text, "  old: {image: web}\n", "")
+	says(t, 0, "compose kill", `skipped services that are not in the files: old`)
+	says(t, 0, "compose kill --remove-orphans", `^old: killed\n$`)
 }

@@ -36,3 +36,16 @@ func EachCommand(visit func(path string, command *cli.Command)) {
 	}
 	walk("", (&session{host: testHost{}}).app("test").Commands)
 }
+
+// FlagHints returns the remedies for flags of other tools.
+func FlagHints() map[string]string { return (&session{host: testHost{}}).hints().Flags }
+
+// ExecuteEdited runs a command line with commands that edit has changed.
+func ExecuteEdited(ctx context.Context, args []string, streams terminal.Streams, edit func(*cli.App)) error {
+	return tree(func() (*session, *cli.App, terminal.Hints) {
+		s := &session{host: testHost{}}
+		app := s.app("test")
+		edit(app)
+		return s, app, s.hints()
+	}).execute(ctx, args, streams)
+}

@@ -75,7 +75,7 @@ func TestHabits(t *testing.T) {
 		{"exec -i web hello there", "", `^hello there\n$`},
 		{"stop web", "show instance shop-web-1 -f {{.state}}", `^stopped\n$`},
 		{"start shop-web", "show instance shop-web-1 -f {{.state}}", `^active\n$`},
-		{"restart web", "compose ps --services", `^web\n$`},
+		{"restart -t 5 web", "compose ps --services", `^web\n$`},
 		{"port web 80", "", `:8080\n$`},
 		{"scale web=2", "show service shop-web -f {{.count}}", `^2\n$`},
 		{"compose scale web=1", "show service shop-web -f {{.count}}", `^1\n$`},
@@ -154,7 +154,7 @@ func TestHabitsThatDoNotRun(t *testing.T) {
 		"kill box":                     "use `ciao stop instance box`",
 		"stop api":                     "use `ciao scale api 0`",
 		"drain n1 --ignore-daemonsets": "use `ciao evacuate n1`",
-		"compose pause web":            "use `ciao compose stop web`",
+		"compose pause web":            "use `ciao compose stop SERVICE`",
 		"migrate box n2 --online":      "use `ciao move box --to NODE`",
 		"start manifest.yaml":          "use `ciao apply -f manifest.yaml`",
 
@@ -177,7 +177,6 @@ func TestHabitsThatDoNotRun(t *testing.T) {
 		"ps -f name=box":              "--search",
 		"ps -s":                       "unknown flag: -s; use `ciao list volumes`",
 		"ps -p shop":                  "`ciao compose -p NAME ps`",
-		"restart -t 5 web":            "use stop_grace_period",
 		"stop -s HUP box":             "use stop_signal",
 		"start -a box":                "`ciao logs -f INSTANCE`",
 		"rm -s web":                   "use `ciao compose rm --stop web`",
@@ -268,7 +267,7 @@ func TestHelpOfHabits(t *testing.T) {
 	for typed, command := range map[string]string{
 		"ps": "list instances", "images": "list images", "get pods": "list instances", "get": "list", "describe": "show", "inspect": "show",
 		"rm": "delete", "rmi": "delete image", "up": "compose up", "down": "compose down", "rollout undo": "rollback service",
-		"volume create": "create volume", "container logs": "logs", "compose pause": "compose stop",
+		"volume create": "create volume", "container logs": "logs",
 	} {
 		want := works(t, strings.Fields(command+" --help")...)
 		for _, line := range []string{"help " + typed, typed + " --help"} {

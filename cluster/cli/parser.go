@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"maps"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster/cli/internal/composecmd"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/othertools"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -12,9 +14,11 @@ const operatorCommands = "init join leave edge move evacuate uncordon restore pr
 
 // hints tell the parser what the command tree cannot.
 func (s *session) hints() terminal.Hints {
+	flags := othertools.FlagHints()
+	maps.Copy(flags, composecmd.FlagHints())
 	return terminal.Hints{
 		Values:   s.values(),
-		Flags:    othertools.FlagHints(),
+		Flags:    flags,
 		Verbatim: s.verbatim,
 		Resolve:  othertools.ResolveFlag,
 		Sections: []terminal.Section{{Heading: "Commands for operators", Commands: strings.Fields(operatorCommands)}},

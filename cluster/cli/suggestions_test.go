@@ -233,7 +233,7 @@ var namedFlag = regexp.MustCompile(`(?:^|[ ,])(--?[a-z][a-z-]*)`)
 // that cannot follow it.
 func TestEveryFlagHint(t *testing.T) {
 	parallel(t)
-	trial, hints, flags := newTrial(t), othertools.FlagHints(), flagsByCommand()
+	trial, hints, flags := newTrial(t), cli.FlagHints(), flagsByCommand()
 	commands := slices.Sorted(maps.Keys(flags))
 	for key, hint := range hints {
 		at := strings.LastIndex(key, " ")

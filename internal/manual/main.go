@@ -41,6 +41,7 @@ func run(args []string) (err error) {
 	switch {
 	case len(args) == 2 && args[0] == "commands":
 		files = reference.Markdown(programs())
+		files["compose-flags.md"] = reference.ComposeFlags(cli.ComposeDifferences())
 	case len(args) == 2 && args[0] == "man":
 		if files, err = reference.Man(programs(), os.Getenv("SOURCE_DATE_EPOCH")); err != nil {
 			return err

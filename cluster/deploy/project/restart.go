@@ -24,6 +24,7 @@ type RestartOptions struct {
 	Incidental bool
 	Supply     supply.Options
 	Timeout    time.Duration
+	Grace      *time.Duration // as for [Project.Stop]; it does not apply to instances that are replaced
 }
 
 // Restart restarts services, and waits as Start does. As with Docker, they see the current content
@@ -41,8 +42,11 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 		applied := updated[s.Name]
 		switch {
 		case !o.Pull && (applied.Effect == cluster.EffectReplace || applied.Effect == cluster.EffectRestart):
-		case !o.Pull && len(p.withoutBlockers(s, selected)) < len(s.DependsOn): // an update would wait for them
-			if err := p.restartInstances(ctx, s, w); err != nil {
+			if o.Grace != nil {
+				p.note("%s is updated for its edited files, so its stop_grace_period applies instead of --timeout", composeName(s))
+			}
+		case !o.Pull && (o.Grace != nil || len(p.withoutBlockers(s, selected)) < len(s.DependsOn)): // an update would wait for them
+			if err := p.restartInstances(ctx, s, w, o.Grace); err != nil {
 				return fmt.Errorf("restart %s: %w", composeName(s), err)
 			}
 			continue
@@ -67,11 +71,11 @@ func (p *Project) withoutBlockers(s api.Service, restarted []api.Service) []clus
 }
 
 // restartInstances stops all instances of a service, and registers them with w for a restart.
-func (p *Project) restartInstances(ctx context.Context, s api.Service, w *watch) error {
+func (p *Project) restartInstances(ctx context.Context, s api.Service, w *watch, grace *time.Duration) error {
 	w.expect(s.Name, s.Revision, false)
 	w.goals[s.Name].down = p.Instances[s.Name]
 	w.show(s, status{"restarting", recurring}, false)
-	return p.stop(ctx, []api.Service{s}, stopOptions{again: true})
+	return p.stop(ctx, []api.Service{s}, stopOptions{again: true, grace: grace})
 }
 
 // resend sends the files, folders and secret files that the services mount, and returns the updates

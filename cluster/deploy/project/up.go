@@ -34,6 +34,9 @@ type UpOptions struct {
 	Isolate       bool // enforce the internal networks of a project that exists and is open
 	DryRun        bool // run every check, and change nothing
 
+	// RecreateDependencies is Recreate for the dependencies of Services.
+	RecreateDependencies bool
+
 	Edits   edits.Scope // of the mounted folders
 	NoEdits bool        // a watch sends them
 	Strict  bool        // fail if a route's port does not answer

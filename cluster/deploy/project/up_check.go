@@ -133,10 +133,11 @@ func (u *upRun) chooseRecreated() error {
 	}
 	var problems config.Errors
 	for _, s := range u.before.Services {
-		if !u.starts(s) || !u.Recreate && !u.Renew || len(u.Services) > 0 && !slices.Contains(u.Services, composeName(s)) {
+		dependency := len(u.Services) > 0 && !slices.Contains(u.Services, composeName(s))
+		if !u.starts(s) || dependency && !u.RecreateDependencies || !dependency && !u.Recreate && !u.Renew {
 			continue
 		}
-		if !u.Renew {
+		if !u.Renew || dependency {
 			u.rerooted = append(u.rerooted, s.Name)
 			continue
 		}

@@ -45,13 +45,17 @@ type composer struct {
 	Session
 	flags compose.Options
 	files *compose.Project // their outline, once it has been read
+
+	verbosity verbosity
+	orphans   bool // commands without arguments include the services that have left the files
 }
 
 // Command returns `ciao compose`.
 func (s Session) Command() *cli.Command {
 	m := &composer{Session: s}
+	m.Connected = func(do Action) cli.ActionFunc { return s.Connected(m.verbosity.apply(do)) }
 	f := &m.flags
-	return &cli.Command{
+	root := &cli.Command{
 		Name: "compose", Usage: "Run Docker Compose projects: up, ps, logs, exec, down, …",
 		UsageText: "  ciao compose up\n  ciao compose -p shop logs -f web",
 		Flags: []cli.Flag{
@@ -60,13 +64,17 @@ func (s Session) Command() *cli.Command {
 			&cli.StringFlag{Name: "project-directory", Destination: &f.Directory, Usage: "base `PATH` of relative paths (default: the first file's)"},
 			terminal.Repeated(&cli.StringFlag{Name: "env-file", Usage: "read variables from this `FILE` instead of .env; may be repeated"}, &f.EnvFiles),
 			terminal.Repeated(&cli.StringFlag{Name: "profile", Usage: "enable the services of this `PROFILE`; may be repeated"}, &f.Profiles),
-			&cli.StringFlag{Name: "ansi", Hidden: true}, &cli.StringFlag{Name: "progress", Hidden: true},
+			choiceFlag("ansi", &m.verbosity.ansi, "auto", "always", "never"),
+			choiceFlag("progress", &m.verbosity.progress, "auto", "tty", "plain", "quiet"),
 		},
 		Subcommands: []*cli.Command{
-			m.up(), m.watch(), m.rollBack(), m.down(), m.oneOff(), m.pull(), m.build(), m.config(),
-			m.ps(), m.ls(), m.logs(), m.exec(), m.stop(), m.start(), m.restart(), m.kill(), m.rm(), m.cp(), m.port(),
+			m.up(), m.watch(), m.scale(), m.rollBack(), m.down(), m.oneOff(), m.pull(), m.build(), m.config(),
+			m.ps(), m.images(), m.ls(), m.logs(), m.exec(), m.stop(), m.start(), m.restart(), m.kill(), m.wait(), m.rm(),
+			m.cp(), m.port(), version(),
 		},
 	}
+	addIgnoredFlags(root)
+	return root
 }
 
 // options adds the process's environment, input and working directory to the flags.
@@ -100,7 +108,11 @@ func (m *composer) load(run *cli.Context, services []string) (*compose.Project, 
 	if err != nil {
 		return nil, err
 	}
-	return terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+	files, err := terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+	if err == nil {
+		m.verbosity.applyToBuilds(files)
+	}
+	return files, err
 }
 
 // outline returns the outline of the files, or nil if they cannot be read. It includes the services
@@ -176,7 +188,7 @@ func (m *composer) find(ctx context.Context, c *client.Client, id compose.Identi
 	if err != nil {
 		return nil, err
 	}
-	p, err := project.Find(ctx, c, id, printProjectEvents(log))
+	p, err := project.Find(ctx, c, id, m.verbosity.filter(printProjectEvents(log)))
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +214,7 @@ func (m *composer) completeServices(run *cli.Context) {
 
 func (m *composer) completeFromFiles(run *cli.Context) {
 	if files := m.outline(run); files != nil {
-		_ = printLines(terminal.StreamsOf(run), lists.Map(files.Files.Services, func(s config.Service) string { return s.Aliases[0] }))
+		_ = printLines(terminal.StreamsOf(run), serviceNames(files))
 	}
 }
 
@@ -214,4 +226,9 @@ func (s Session) Declares(run *cli.Context, service string) bool {
 // Find reads a project from the cluster, and discards its events.
 func Find(ctx context.Context, c *client.Client, id compose.Identity) (*project.Project, error) {
 	return new(composer).find(ctx, c, id, io.Discard)
+}
+
+// serviceNames returns the names that the services have in the Compose files, in start order.
+func serviceNames(files *compose.Project) []string {
+	return lists.Map(files.Files.Services, func(s config.Service) string { return s.Aliases[0] })
 }

@@ -1,21 +1,25 @@
 package composecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
+	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func (m *composer) config() *cli.Command {
-	var quiet, services bool
+	var quiet, services, images bool
 	var format string
 	return &cli.Command{
 		Name: "config", ArgsUsage: "[SERVICE…]", Usage: "Check a Compose project, and print it as a manifest",
@@ -26,6 +30,7 @@ files have devices or absolute paths, and your cluster answers, it matches them 
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Destination: &quiet, Usage: "only check the files, and print no manifest"},
 			&cli.BoolFlag{Name: "services", Destination: &services, Usage: "print the names of the services, in start order"},
+			&cli.BoolFlag{Name: "images", Destination: &images, Usage: "print the names of the services' images"},
 			&cli.StringFlag{Name: "output", Aliases: []string{"o", "format"}, Value: "yaml", Destination: &format, Usage: "output `FORMAT`: yaml or json"},
 		},
 		BashComplete: m.completeFromFiles,
@@ -48,7 +53,9 @@ files have devices or absolute paths, and your cluster answers, it matches them 
 			case quiet:
 				return nil
 			case services:
-				return printComposeServices(run, project)
+				return printLines(terminal.StreamsOf(run), serviceNames(project))
+			case images:
+				return printLines(terminal.StreamsOf(run), imageNames(project))
 			}
 			return display.Manifest(run.App.Writer, format, project.Files.Manifest)
 		},
@@ -77,11 +84,12 @@ func (m *composer) matchGrants(run *cli.Context, project *compose.Project) error
 	return project.TranslateOffline()
 }
 
-func printComposeServices(run *cli.Context, project *compose.Project) error {
-	for _, service := range project.Files.Services {
-		if _, err := fmt.Fprintln(run.App.Writer, service.Aliases[0]); err != nil {
-			return err
+// imageNames returns the image of each service. A built image has its name in the files, if any.
+func imageNames(files *compose.Project) []string {
+	return lists.Map(files.Files.Workloads, func(w config.Workload) string {
+		if at := slices.IndexFunc(files.Builds, func(b compose.Build) bool { return b.Image == w.Spec.Image }); at >= 0 {
+			return cmp.Or(files.Builds[at].Tag, w.Spec.Image)
 		}
-	}
-	return nil
+		return w.Spec.Image
+	})
 }

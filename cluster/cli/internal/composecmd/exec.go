@@ -28,7 +28,7 @@ func (m *composer) exec() *cli.Command {
 		Name: "exec", ArgsUsage: "SERVICE COMMAND…", Usage: "Run a command in a service, and exit with its exit code",
 		UsageText:   "  ciao compose exec db psql -U postgres\n  ciao compose exec db psql -U postgres < dump.sql",
 		Description: "It forwards standard input, and allocates a terminal if both input and output are terminals.",
-		Flags: append(append(o.Flags(), terminal.IgnoredFlags("tty t")...), indexFlag(&index),
+		Flags: append(o.Flags(), indexFlag(&index),
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Destination: &o.Detach, Usage: "run the command in the background"},
 			&cli.BoolFlag{Name: "no-tty", Aliases: []string{"T", "no-TTY"}, Destination: &plain, Usage: "allocate no terminal"},
 			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Value: true, Destination: &o.Input, Hidden: true}),

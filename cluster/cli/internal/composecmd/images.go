@@ -51,17 +51,13 @@ func (f *imageFlags) flags(dependencies string) []cli.Flag {
 func (m *composer) onImages(f *imageFlags, do func(context.Context, *project.Project, *compose.Project, supply.Options) error) cli.ActionFunc {
 	return func(run *cli.Context) error {
 		m.flags.NoDeps = !f.dependencies
-		options, err := m.options(run, run.Args().Slice())
-		if err != nil {
-			return err
-		}
-		files, err := terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+		files, err := m.load(run, run.Args().Slice())
 		if err != nil {
 			return err
 		}
 		return m.Connected(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 			log := streams.Err
-			if f.quiet {
+			if f.quiet || m.verbosity.quiet() {
 				log = io.Discard
 			}
 			p, err := m.find(ctx, c, files.Identity, log)
@@ -83,7 +79,7 @@ func (m *composer) pull() *cli.Command {
 		Name: "pull", ArgsUsage: "[SERVICE…]", Usage: "Pull the images of services; the next up replaces those that have changed",
 		Category:  imagesHelpLine,
 		UsageText: "  ciao compose pull && ciao compose up -d",
-		Flags: slices.Concat(shared.flags("include-deps"), terminal.IgnoredFlags("ignore-buildable", "parallel", "no-parallel"), []cli.Flag{
+		Flags: slices.Concat(shared.flags("include-deps"), []cli.Flag{
 			&cli.BoolFlag{Name: "ignore-pull-failures", Destination: &o.IgnoreFailures, Usage: "exit with 0 even if an image cannot be pulled"},
 		}),
 		BashComplete: m.completeFromFiles,
@@ -96,14 +92,15 @@ func (m *composer) pull() *cli.Command {
 
 func (m *composer) build() *cli.Command {
 	var shared imageFlags
-	var arguments []string
+	var arguments, agents []string
 	var noCache, pull bool
 	return &cli.Command{
 		Name: "build", ArgsUsage: "[SERVICE…]", Usage: "Build and upload the images of services; the next up uses them",
 		Category:  imagesHelpLine,
 		UsageText: "  ciao compose build --pull web && ciao compose up -d",
-		Flags: slices.Concat(shared.flags("with-dependencies"), terminal.IgnoredFlags("force-rm", "parallel", "compress"), []cli.Flag{
+		Flags: slices.Concat(shared.flags("with-dependencies"), []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "build-arg", Usage: "set the build argument `NAME[=VALUE]`; may be repeated"}, &arguments),
+			terminal.Repeated(&cli.StringFlag{Name: "ssh", Usage: "give builds an SSH agent or key, as `ID[=PATH]`, such as default"}, &agents),
 			&cli.BoolFlag{Name: "no-cache", Destination: &noCache, Usage: "do not use the build cache"},
 			&cli.BoolFlag{Name: "pull", Destination: &pull, Usage: "pull newer versions of the base images"},
 		}),
@@ -112,6 +109,9 @@ func (m *composer) build() *cli.Command {
 			for n := range files.Builds {
 				b := &files.Builds[n]
 				b.Args = withBuildArguments(b.Args, arguments)
+				for _, agent := range agents {
+					b.Flags = append(b.Flags, "--ssh="+agent)
+				}
 				if noCache {
 					b.Flags = append(b.Flags, "--no-cache")
 				}

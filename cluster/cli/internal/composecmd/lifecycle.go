@@ -70,7 +70,7 @@ func (m *composer) onAny(verb, usage string, flags []cli.Flag, strict bool, do s
 			if p.NoteSkipped(verb); len(names) == 0 && len(args) > 0 {
 				selected = nil
 			}
-			if len(args) == 0 && m.files != nil {
+			if len(args) == 0 && m.files != nil && !m.orphans {
 				selected = p.SkipOrphans(selected, m.files, verb)
 			}
 			return do(ctx, p, selected, streams)
@@ -101,7 +101,7 @@ func (m *composer) stop() *cli.Command {
 
 func (m *composer) start() *cli.Command {
 	var timeout time.Duration
-	flags := append(terminal.IgnoredFlags("wait"), waitTimeoutFlag(&timeout))
+	flags := []cli.Flag{waitTimeoutFlag(&timeout)}
 	const usage = "Start stopped or failed services, and wait for them"
 	command := m.onServices("start", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		return p.Start(ctx, selected, timeout)
@@ -115,7 +115,7 @@ func (m *composer) restart() *cli.Command {
 	flags := []cli.Flag{
 		&cli.BoolFlag{Name: "pull", Destination: &o.Pull, Usage: "pull the images again, and replace the instances"},
 		&cli.BoolFlag{Name: "force", Destination: &o.Force, Usage: "allow discarding data that is on no volume, such as a VM's root disk"},
-		waitTimeoutFlag(&o.Timeout),
+		graceFlag(&o.Grace), waitTimeoutFlag(&o.Timeout),
 	}
 	command := m.onExisting("restart", "Restart services with their current mounted files, and wait for them", flags,
 		func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
@@ -123,6 +123,9 @@ func (m *composer) restart() *cli.Command {
 			return p.Restart(ctx, selected, o)
 		})
 	command.Before = func(run *cli.Context) error {
+		if o.Pull && run.IsSet("timeout") {
+			return terminal.Usage("use either --pull or --timeout")
+		}
 		o.Load = func(services []string) (*compose.Project, error) {
 			options, err := m.options(run, services)
 			if err != nil {

@@ -18,8 +18,10 @@ import (
 
 func (m *composer) kill() *cli.Command {
 	var signal string
-	flags := append(terminal.IgnoredFlags("remove-orphans"),
-		&cli.StringFlag{Name: "signal", Aliases: []string{"s"}, Value: "SIGKILL", Destination: &signal, Usage: "the `SIGNAL`, by name or number"})
+	flags := []cli.Flag{
+		&cli.BoolFlag{Name: "remove-orphans", Destination: &m.orphans, Usage: "include services that are no longer in the files"},
+		&cli.StringFlag{Name: "signal", Aliases: []string{"s"}, Value: "SIGKILL", Destination: &signal, Usage: "the `SIGNAL`, by name or number"},
+	}
 	const usage = "Kill services, or send them a signal"
 	return m.onAny("kill", usage, flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		if cluster.Signal(signal).Number() == 0 {
@@ -35,10 +37,12 @@ func (m *composer) kill() *cli.Command {
 
 func (m *composer) rm() *cli.Command {
 	var force, stop, volumes bool
-	flags := append(terminal.IgnoredFlags("all a"), m.Purge(),
+	flags := []cli.Flag{
+		m.Purge(),
 		&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Destination: &force, Usage: "do not ask for confirmation"},
 		&cli.BoolFlag{Name: "stop", Aliases: []string{"s"}, Destination: &stop, Usage: "stop the services first"},
-		&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &volumes, Usage: "also delete their anonymous volumes and VOLUME data"})
+		&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &volumes, Usage: "also delete their anonymous volumes and VOLUME data"},
+	}
 	const usage = "Delete stopped services"
 	return m.onAny("rm", usage, flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) (err error) {
 		if stop {

@@ -104,7 +104,7 @@ func (m *composer) findDespiteFiles(ctx context.Context, c *client.Client, optio
 		}
 		id = compose.Identity{Name: here[0].Project}
 	}
-	p, err := project.Find(ctx, c, id, printProjectEvents(streams.Err))
+	p, err := project.Find(ctx, c, id, m.verbosity.filter(printProjectEvents(streams.Err)))
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ func (m *composer) oneOff() *cli.Command {
 		UsageText: "  ciao compose -p shop run -p 8000:8000 web ./serve   # -p before run names the project\n  ciao compose run --rm -T db psql -h db -U postgres < dump.sql",
 		Description: `It starts the service's dependencies first. The container has the service's mounts, secrets and
 network, and gets none of its traffic. It is deleted when the command ends, unless it is detached.`,
-		Flags: slices.Concat(o.Flags(), terminal.IgnoredFlags("quiet-pull", "quiet-build"), []cli.Flag{
+		Flags: slices.Concat(o.Flags(), m.verbosity.flags(), []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "env-from-file", TakesFile: true, Usage: "read NAME=VALUE lines from `FILE`; may be repeated"},
 				&o.Environment.Files),
 			&cli.StringFlag{Name: "entrypoint", Destination: &o.entrypoint, Usage: "replace the entrypoint with `COMMAND`"},

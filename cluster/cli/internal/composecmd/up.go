@@ -1,9 +1,7 @@
 package composecmd
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,23 +11,22 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
-	"github.com/ciaocloud/ciao/cluster/cli/internal/exit"
-	"github.com/ciaocloud/ciao/cluster/cli/internal/logview"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/deploy/source"
-	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // upOptions are the flags of up.
 type upOptions struct {
 	project.UpOptions
-	scale []string
-	watch watchOptions
+	scale  []string
+	watch  watchOptions
+	attach attachOptions
 }
 
 func (m *composer) up() *cli.Command {
@@ -38,7 +35,7 @@ func (m *composer) up() *cli.Command {
 		Name: "up", ArgsUsage: "[SERVICE…]", Usage: "Create or update the project's services, and wait for them",
 		UsageText: "  ciao compose up --build --wait web   # --wait also fails if the port of a route does not answer",
 		Category:  upHelpLine,
-		Flags: append(terminal.IgnoredFlags("detach d", "no-color", "quiet-pull", "yes y"),
+		Flags: append(slices.Concat(m.verbosity.flags(), o.attach.flags()),
 			&cli.BoolFlag{Name: "build", Destination: &o.Supply.Build, Usage: "build images even if they have been uploaded"},
 			&cli.BoolFlag{Name: "no-build", Destination: &o.Supply.NoBuild, Usage: "never build an image"},
 			&cli.BoolFlag{Name: "wait", Destination: &o.Strict, Hidden: true, Usage: "also fail if the port of a route does not answer"},
@@ -47,6 +44,7 @@ func (m *composer) up() *cli.Command {
 			&cli.BoolFlag{Name: "no-deps", Destination: &m.flags.NoDeps, Usage: "leave the dependencies of the named services alone"},
 			&cli.BoolFlag{Name: "send-images", Destination: &o.Supply.SendImages, Usage: "pull images with your own Docker, and upload them"},
 			&cli.BoolFlag{Name: "force-recreate", Destination: &o.Recreate, Usage: "recreate services even if they have not changed"},
+			&cli.BoolFlag{Name: "always-recreate-deps", Destination: &o.RecreateDependencies, Usage: "recreate the dependencies of the named services"},
 			&cli.BoolFlag{Name: "no-recreate", Destination: &o.NoRecreate, Usage: "only start and scale the services that exist"},
 			&cli.BoolFlag{Name: "abort-on-container-exit", Destination: &o.Abort.OnExit, Usage: "print logs, and stop when a container exits"},
 			&cli.BoolFlag{Name: "abort-on-container-failure", Destination: &o.Abort.OnFailure, Usage: "print logs, and stop when a container fails"},
@@ -72,14 +70,33 @@ func (m *composer) up() *cli.Command {
 	}
 }
 
+// scale is up for the counts of services alone.
+func (m *composer) scale() *cli.Command {
+	o := upOptions{UpOptions: project.UpOptions{NoRecreate: true}}
+	return &cli.Command{
+		Name: "scale", ArgsUsage: "SERVICE=COUNT…", Usage: "Set the number of instances of services, until the next up",
+		UsageText: "  ciao compose scale web=3 worker=0",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "no-deps", Destination: &m.flags.NoDeps, Usage: "do not start the dependencies of the services"},
+			&cli.BoolFlag{Name: "dry-run", Destination: &o.DryRun, Usage: "run all checks and list what would change"},
+			waitTimeoutFlag(&o.Timeout), m.Output.FormatFlag(),
+		},
+		Before: func(*cli.Context) error { return m.Output.Check() },
+		Action: func(run *cli.Context) error {
+			o.scale = run.Args().Slice()
+			return m.runUp(run, lists.Map(o.scale, func(text string) string { return strings.Split(text, "=")[0] }), o)
+		},
+	}
+}
+
 // check refuses flags that contradict each other, and sets those that others imply.
 func (o *upOptions) check(detached bool) error {
 	o.Abort.OnExit = o.Abort.OnExit || o.Abort.CodeFrom != "" && !o.Abort.OnFailure
 	switch {
 	case o.Supply.Build && o.Supply.NoBuild:
 		return terminal.Usage("use either --build or --no-build")
-	case o.NoRecreate && (o.Recreate || o.Renew):
-		return terminal.Usage("--no-recreate cannot be combined with --force-recreate or -V")
+	case o.NoRecreate && (o.Recreate || o.RecreateDependencies || o.Renew):
+		return terminal.Usage("--no-recreate cannot be combined with --force-recreate, --always-recreate-deps or -V")
 	case o.Abort.OnExit && o.Abort.OnFailure:
 		return terminal.Usage("use either --abort-on-container-exit or --abort-on-container-failure")
 	case o.watch.enabled && (detached || o.DryRun || o.Abort.Enabled()):
@@ -87,7 +104,7 @@ func (o *upOptions) check(detached bool) error {
 	case o.Abort.Enabled() && detached:
 		return terminal.Usage("--detach and --wait cannot be combined with a flag that waits for a container's exit")
 	}
-	return nil
+	return o.attach.check(o.watch.enabled || o.Abort.Enabled())
 }
 
 func waitTimeoutFlag(into *time.Duration) cli.Flag {
@@ -116,8 +133,13 @@ func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
 	if err := setCounts(files.Files, o.scale); err != nil {
 		return err
 	}
-	if from := o.Abort.CodeFrom; from != "" && !slices.ContainsFunc(files.Files.Services, func(s config.Service) bool { return s.Aliases[0] == from }) {
+	if from := o.Abort.CodeFrom; from != "" && !slices.Contains(serviceNames(files), from) {
 		return terminal.Usage("--exit-code-from %q: this command starts no such service", from)
+	}
+	for _, name := range o.attach.only {
+		if !slices.Contains(serviceNames(files), name) {
+			return terminal.Usage("--attach %q: this command starts no such service", name)
+		}
 	}
 	return m.Connected(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 		p, err := m.find(ctx, c, files.Identity, streams.Err)
@@ -128,7 +150,7 @@ func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
 		o.Scaled = len(o.scale) > 0
 		o.Hint = func(workload string, err error) error { return m.Hint(ctx, p.Client, "workload", workload, err) }
 		if o.Abort.Enabled() && !o.DryRun {
-			return upAttached(ctx, p, files, o.UpOptions, streams)
+			return upAttached(ctx, p, files, o, streams)
 		}
 		if o.watch.enabled {
 			return m.upAndWatch(ctx, run, p, files, o, streams)
@@ -148,27 +170,6 @@ func (m *composer) upAndPrint(ctx context.Context, p *project.Project, files *co
 	}
 }
 
-// upAttached prints the services' logs during up, and exits with a container's code.
-func upAttached(ctx context.Context, p *project.Project, files *compose.Project, o project.UpOptions, streams terminal.Streams) error {
-	output, since := p.Output(files, o.Services)
-	end, printed := make(chan struct{}), make(chan error, 1)
-	var warnings bytes.Buffer // up writes to streams.Err meanwhile
-	go func() {
-		logs := logmerge.Options{Logs: client.Logs{Follow: true, Tail: -1, Since: since}, End: end}
-		printed <- logview.Merge(ctx, p.Client, []logmerge.Source{output}, logs, terminal.Streams{Out: streams.Out, Err: &warnings})
-	}()
-	outcome, err := source.Up(ctx, p, files, o)
-	close(end)
-	if failure := <-printed; failure != nil && ctx.Err() == nil {
-		display.Tell(&warnings, "warning: %v", failure)
-	}
-	fmt.Fprint(streams.Err, &warnings)
-	if err == nil && outcome.ExitCode != 0 {
-		return terminal.Silent(exit.Status(outcome.ExitCode))
-	}
-	return err
-}
-
 var outcomeColumns = terminal.Columns("service, result, status, ports", map[string]func(project.ServiceOutcome) string{
 	"service": func(o project.ServiceOutcome) string { return o.Service },
 	"result":  func(o project.ServiceOutcome) string { return o.Result },
@@ -182,10 +183,10 @@ func setCounts(files *config.Files, scale []string) error {
 		name, number, _ := strings.Cut(text, "=")
 		count, err := strconv.Atoi(number)
 		if err != nil || count < 0 || count > cluster.MaxServiceCount {
-			return terminal.Usage("--scale %q: write SERVICE=COUNT, with a count from 0 to %d", text, cluster.MaxServiceCount)
+			return terminal.Usage("cannot scale to %q: write SERVICE=COUNT, with a count from 0 to %d", text, cluster.MaxServiceCount)
 		}
 		if !project.SetCount(files, name, count) {
-			return terminal.Usage("--scale %q: this command starts no service %s", text, name)
+			return terminal.Usage("cannot scale to %q: this command starts no service %s", text, name)
 		}
 	}
 	return nil

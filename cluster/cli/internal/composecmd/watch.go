@@ -12,11 +12,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cli/internal/composewatch"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/logview"
-	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/edits"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
-	"github.com/ciaocloud/ciao/cluster/internal/logmerge"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -34,9 +32,10 @@ func (m *composer) watch() *cli.Command {
 		Name: "watch", ArgsUsage: "[SERVICE…]", Usage: "Run up, and then send your edits to the services until Ctrl-C",
 		UsageText: "  ciao compose watch web",
 		Category:  upHelpLine,
-		Flags: append(terminal.IgnoredFlags("prune"),
+		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "no-up", Destination: &o.watch.noUp, Usage: "do not build or start the services first"},
-			&cli.BoolFlag{Name: "quiet", Destination: &o.watch.quiet, Usage: "hide the output of rebuilds"}),
+			&cli.BoolFlag{Name: "quiet", Destination: &o.watch.quiet, Usage: "hide the output of rebuilds"},
+		},
 		BashComplete: m.completeFromFiles,
 		Action: func(run *cli.Context) error {
 			m.Output.Format = "table"
@@ -64,7 +63,7 @@ func (m *composer) upAndWatch(ctx context.Context, run *cli.Context, p *project.
 	if o.watch.command {
 		o.Supply.Build = slices.ContainsFunc(files.Watches, func(w compose.Watch) bool { return w.Build != nil })
 	}
-	output, since := p.Output(files, o.Services)
+	output, logs := o.attach.logs(p, files, o.Services)
 	switch {
 	case !o.watch.noUp:
 		o.Edits = edits.All
@@ -92,8 +91,7 @@ func (m *composer) upAndWatch(ctx context.Context, run *cli.Context, p *project.
 	defer cancel()
 	if !o.watch.command {
 		printing.Go(func() {
-			logs := logmerge.Options{Logs: client.Logs{Follow: true, Tail: -1, Since: since}}
-			if err := logview.Merge(ctx, p.Client, []logmerge.Source{output}, logs, streams); err != nil && ctx.Err() == nil {
+			if err := logview.Merge(ctx, p.Client, output, logs, streams); err != nil && ctx.Err() == nil {
 				display.Tell(streams.Err, "warning: the logs end here: %v", err)
 			}
 		})

@@ -28,7 +28,7 @@ func Flags(logs *Request) []cli.Flag {
 		&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "keep printing new output until they exit, or until Ctrl-C"},
 		&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES` of each instance, or all"},
 		&cli.StringFlag{Name: "since", Usage: "only lines since this `TIME`: 10m, 2d, 2026-01-31T08:00:00Z", Action: func(_ *cli.Context, text string) (err error) {
-			logs.Since, err = parseSince(text, time.Now())
+			logs.Since, err = ParseTime("since", text, time.Now())
 			return err
 		}},
 		&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Destination: &logs.Timestamps, Usage: "begin each line with its time in UTC"},
@@ -56,8 +56,9 @@ func End(logs client.Logs, err error) error {
 	return err
 }
 
-// parseSince reads a duration before now, or a time. A time without a zone is in now's.
-func parseSince(text string, now time.Time) (time.Time, error) {
+// ParseTime reads the value of a flag: a duration before now, or a time. A time without a zone is
+// in the zone of now.
+func ParseTime(flag, text string, now time.Time) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
 		return now.Add(-ago), nil
 	}
@@ -75,7 +76,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, terminal.Usage("--since %q is neither a duration, such as 10m, nor a time, such as 2026-01-31T08:00:00Z", text)
+	return time.Time{}, terminal.Usage("--%s %q is neither a duration, such as 10m, nor a time, such as 2026-01-31T08:00:00Z", flag, text)
 }
 
 // Merge prints the logs of the sources in order of time.

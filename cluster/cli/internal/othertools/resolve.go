@@ -15,12 +15,14 @@ var (
 )
 
 // ResolveFlag is terminal.Hints.Resolve. ciao accepts a flag anywhere on the line, but Docker
-// Compose gives -p and -v one meaning before the subcommand, and another after it.
+// Compose gives -f, -p and -v one meaning before the subcommand, and another after it.
 func ResolveFlag(f terminal.Typed) (string, error) {
 	switch subcommand, isCompose := strings.CutPrefix(f.Command, "compose "); {
 	case !isCompose:
 	case f.Name == "-v" && f.Early && oneOf("down|rm", subcommand):
 		return "", terminal.Usage("-v before %s means --version in Docker Compose; to delete volumes, use `ciao %s -v`", subcommand, f.Command)
+	case f.Name == "-f" && f.Early && subcommand == "version":
+		return "--file", nil
 	case f.Name != "-p":
 	case subcommand == "run" && !f.Early && !projectName.MatchString(f.Value): // `run -p NAME` worked in release 0.6
 		return "--publish", nil
