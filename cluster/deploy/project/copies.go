@@ -88,6 +88,13 @@ func (r *renewal) apply(ctx context.Context, started []api.Service, force bool) 
 		return nil, err
 	}
 	updated := map[string]api.Applied{}
+	for _, s := range r.rotated {
+		now, err := r.Client.Service(ctx, s.ID)
+		if err != nil {
+			return nil, err
+		}
+		updated[s.Name] = api.Applied{Revision: now.Revision}
+	}
 	for _, s := range r.edited {
 		w, _ := withCurrentFiles(r.Workloads[s.Workload], r.files)
 		s.DependsOn = r.withoutBlockers(s, started) // the next up restores them
