@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"errors"
 	"strings"
 )
@@ -32,6 +31,7 @@ const (
 	CauseVolume        Cause = "volume"         // a path would no longer show a named volume's data
 	CauseOwnVolume     Cause = "own-volume"     // the same, of a volume that each instance has for itself
 	CauseClaimedVolume Cause = "claimed-volume" // another service uses the volume
+	CauseLeftVolume    Cause = "left-volume"    // a deleted service of another project has left the volume
 )
 
 // CauseGrant is the cause of a start that waits for a granted directory or device, and of a [Stay]
@@ -45,6 +45,15 @@ const CauseImage Cause = "image"
 // CauseChanged is the cause of a conflict with a precondition: the resource has changed since the
 // caller read it.
 const CauseChanged Cause = "changed"
+
+// CauseNoTenant is the cause of a refused request that must name a tenant.
+const CauseNoTenant Cause = "no-tenant"
+
+// Causes of a failed copy of files into an instance.
+const (
+	CauseInTheWay Cause = "in-the-way" // a file is in the place of a directory, or the reverse
+	CauseReadOnly Cause = "read-only"  // the destination's file system is read-only
+)
 
 // Causes of a failure with a repository.
 const (
@@ -94,19 +103,17 @@ func CauseOf(err error) Cause { return DiagnosisOf(err).Cause }
 // Why returns the cause of the instance's state, or of its failed network check.
 func (i Instance) Why() Cause {
 	if i.State == Active && i.Probe.Fails() {
-		return cmp.Or(i.Probe.Cause, ReleasedCause(i.Probe.Reason))
+		return i.Probe.Cause
 	}
-	if i.Cause != "" || i.State == Active || i.State == Exited { // those may quote the program
-		return i.Cause
-	}
-	return ReleasedCause(i.Reason)
+	return i.Cause
 }
 
 // Why returns the cause of the stay.
-func (s Stay) Why() Cause { return cmp.Or(s.Cause, ReleasedCause(s.Reason)) }
+func (s Stay) Why() Cause { return s.Cause }
 
-// ReleasedCause classifies a reason from a daemon or a stored row of release 0.3 or earlier, which
-// have no causes. These are the texts of those releases: they do not follow today's messages.
+// ReleasedCause classifies a reason that release 0.3 or earlier has stored, because those have no
+// causes. Only a launcher calls it, when it loads such a record, and then reports the cause. The
+// texts are those of the old releases, and do not follow today's messages.
 func ReleasedCause(reason string) Cause {
 	switch pull := strings.Contains(reason, "image ") && strings.Contains(reason, ": pull: "); {
 	case reason == "":

@@ -21,7 +21,7 @@ type Problem struct {
 	Ref    string          `json:"ref,omitempty" doc:"the name or id that was not found, or is taken"`
 	Errors []ProblemDetail `json:"errors,omitempty" doc:"the fields that are wrong"`
 
-	Diagnosis cluster.Diagnosis `json:"diagnosis,omitzero" required:"false" doc:"classifies a failed precondition, the refused change of a service, or the failure to open a repository"`
+	Diagnosis cluster.Diagnosis `json:"diagnosis,omitzero" required:"false" doc:"classifies a failed precondition, a missing tenant, the refused change of a service, or the failure to open a repository"`
 	Challenge string            `json:"challenge,omitempty" doc:"the password was right; log in with this and a code of the second factor within five minutes"`
 }
 

@@ -79,14 +79,8 @@ type Instance struct {
 	Attention *cluster.Concern `json:"attention,omitempty" doc:"why it needs attention; absent if it does not"`
 }
 
-// Why returns the instance's cause, also if the controller is too old to send one.
-func (i Instance) Why() cluster.Cause {
-	known := cluster.Instance{State: i.State, Reason: i.Reason, Cause: i.Cause}
-	if i.Cause == "" && i.Unready != "" {
-		return cluster.ReleasedCause(i.Unready)
-	}
-	return known.Why()
-}
+// Why returns the instance's cause.
+func (i Instance) Why() cluster.Cause { return i.Cause }
 
 // Values of Instance.LocalData.
 const (

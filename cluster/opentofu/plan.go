@@ -169,11 +169,11 @@ func (x *call) judge(err error) error {
 			}
 		}
 	case certain && slices.Contains(lossCauses, cluster.CauseOf(err)):
-		return problem("workload", "%v", err)
+		return problem("workload", "%s", explain(err))
 	case errors.Is(err, cluster.ErrConflict), errors.Is(err, cluster.ErrOverQuota), errors.Is(err, cluster.ErrNoCapacity),
 		errors.Is(err, cluster.ErrPermission), errors.Is(err, cluster.ErrInvalid) && !certain:
 		if certain {
-			x.warn("would be refused now", "%v\n\nApplying it fails, unless another change of this plan resolves that first.", err)
+			x.warn("would be refused now", "%s\n\nApplying it fails, unless another change of this plan resolves that first.", explain(err))
 		}
 	default:
 		return err

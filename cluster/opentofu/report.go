@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
@@ -40,12 +40,17 @@ func problemsOf(err error) cluster.Problems {
 	return problems
 }
 
-// remedies adapts the controller's advice, which is written for the ciao command.
-var remedies = strings.NewReplacer(
-	"--force", "`discard_data = true`",
-	"--tenant, CIAO_TENANT_ID or the query parameter tenant", "the attribute tenant of the resource or the provider",
-	", or --port", "",
-)
+// explain returns an error's text. The controller's remedies name flags of the ciao command, so it
+// adds the attribute that takes their place.
+func explain(err error) string {
+	switch cause := cluster.CauseOf(err); {
+	case slices.Contains(lossCauses, cause), cause == cluster.CauseLeftVolume:
+		return err.Error() + "\n\nInstead of --force, set `discard_data = true` on this resource."
+	case cause == cluster.CauseNoTenant:
+		return err.Error() + "\n\nInstead of --tenant, set the attribute tenant of the resource or the provider."
+	}
+	return err.Error()
+}
 
 // warn adds a warning. Its summary has the subject and its tenant, because OpenTofu shows only the
 // first of the warnings that share a summary.
@@ -53,7 +58,7 @@ func (r reporter) warn(summary, format string, args ...any) {
 	if r.tenant != "" {
 		summary += " (tenant " + r.tenant + ")"
 	}
-	r.diagnostics.AddWarning(r.subject+" "+summary, remedies.Replace(fmt.Sprintf(format, args...)))
+	r.diagnostics.AddWarning(r.subject+" "+summary, fmt.Sprintf(format, args...))
 }
 
 // failed reports err, if any, at the attributes that it is about.
@@ -64,7 +69,7 @@ func (r reporter) failed(verb string, err error) bool {
 		r.diagnostics.AddAttributeError(at, summary, text)
 	}
 	if err != nil && len(problems) == 0 {
-		r.diagnostics.AddError(summary, remedies.Replace(err.Error()))
+		r.diagnostics.AddError(summary, explain(err))
 	}
 	return err != nil
 }
@@ -102,5 +107,5 @@ func (r reporter) locate(p cluster.FieldError) (at path.Path, value tftypes.Valu
 		}
 		value, members, items = inner, as[values](inner), as[[]tftypes.Value](inner)
 	}
-	return path.Root(pathStep.FindString(name)), value, name + ": " + remedies.Replace(p.Problem)
+	return path.Root(pathStep.FindString(name)), value, name + ": " + p.Problem
 }

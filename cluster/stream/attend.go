@@ -77,7 +77,7 @@ func (t Terminal) receive(m Message, room *credit) (result Result, last bool, er
 	case Ended:
 		end, err := endingIn(m)
 		if err == nil {
-			err = advice.Mark(end.Err(), end.Advice)
+			err = cluster.WithCause(advice.Mark(end.Err(), end.Advice), end.Cause)
 		}
 		return end.Result, true, err
 	default:

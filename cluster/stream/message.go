@@ -118,11 +118,12 @@ func (e remoteError) Unwrap() error { return e.class }
 // ending is the content of the last message.
 type ending struct {
 	Result
-	Advice string `json:"advice,omitempty"` // the part of Detail that suggests a command
+	Advice string        `json:"advice,omitempty"` // the part of Detail that suggests a command
+	Cause  cluster.Cause `json:"cause,omitempty"`
 }
 
 func ended(code int, failure error) (Message, error) {
-	data, err := json.Marshal(ending{resultOf(code, failure), advice.Of(failure)})
+	data, err := json.Marshal(ending{resultOf(code, failure), advice.Of(failure), cluster.CauseOf(failure)})
 	return Message{Ended, data}, err
 }
 

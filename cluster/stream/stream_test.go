@@ -69,13 +69,14 @@ func TestCommandInputOutputAndSize(t *testing.T) {
 	})
 }
 
-func TestErrorsKeepTheirClassAndWords(t *testing.T) {
+func TestErrorsKeepTheirClassCauseAndWords(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		j := join(t.Context(), func(context.Context, stream.Ends) (int, error) {
-			return 0, fmt.Errorf("%w: instance web does not run; start it first", cluster.ErrConflict)
+			err := fmt.Errorf("%w: instance web does not run; start it first", cluster.ErrConflict)
+			return 0, cluster.WithCause(err, cluster.CauseStart)
 		})
 		_, err := stream.Attend(t.Context(), j.user, stream.Terminal{})
-		if !errors.Is(err, cluster.ErrConflict) || err.Error() != "instance web does not run; start it first" {
+		if !errors.Is(err, cluster.ErrConflict) || cluster.CauseOf(err) != cluster.CauseStart || err.Error() != "instance web does not run; start it first" {
 			t.Errorf("the user is told %v", err)
 		}
 	})

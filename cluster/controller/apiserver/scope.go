@@ -57,7 +57,7 @@ func (s *Server) resolve(ctx context.Context, c *call, tenant string) (string, e
 		if who.User == "" {
 			subject = "your certificate is for"
 		}
-		return "", fmt.Errorf("%w: %s %d tenants: choose one with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid, subject, len(who.Roles))
+		return "", needsTenant(fmt.Sprintf("%s %d tenants: choose one", subject, len(who.Roles)))
 	case who.Roles[tenant] != "":
 		return tenant, nil
 	}
@@ -74,11 +74,16 @@ func (s *Server) resolve(ctx context.Context, c *call, tenant string) (string, e
 	return "", cluster.NotFound("tenant", tenant)
 }
 
+func needsTenant(demand string) error {
+	err := fmt.Errorf("%w: %s with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid, demand)
+	return cluster.WithCause(err, cluster.CauseNoTenant)
+}
+
 // oneTenant is the scopeFinder for requests that need exactly one tenant.
 func (s *Server) oneTenant(ctx context.Context, tenant string) (string, error) {
 	scope, err := s.scope(ctx, tenant)
 	if err == nil && scope == usecase.Operator {
-		return "", fmt.Errorf("%w: an operator must say for which tenant, with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid)
+		return "", needsTenant("an operator must say for which tenant,")
 	}
 	return scope, err
 }

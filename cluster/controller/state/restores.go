@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"iter"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
@@ -48,12 +47,10 @@ func UnfinishedRestores(r store.Reader) iter.Seq[cluster.Restore] {
 	return flagged(r, Restores.Table, unfinishedRestores)
 }
 
-// NoRestoreNode begins the reason of a restore that no node suits.
-const NoRestoreNode = "waiting for a connected "
-
 // RestoreReason explains why a target of an unfinished restore is waiting.
 func RestoreReason(r cluster.Restore, noun, name string) string {
-	if strings.HasPrefix(r.Reason, NoRestoreNode) {
+	// While it stops instances, its reason quotes theirs.
+	if r.State == cluster.CopyRunning && r.Node == "" && len(r.Resume) == 0 && r.Reason != "" {
 		return "its restore is " + r.Reason
 	}
 	if r.State != cluster.CopyFailed {

@@ -41,7 +41,7 @@ func TestCrashLoopIsNoSuccess(t *testing.T) {
 
 func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 	app := api.Service{Name: "app", State: api.ServiceUpdating, Count: 1}
-	i := api.Instance{State: cluster.Starting, Reason: "retrying; last attempt: connection refused", Progress: &api.Progress{Step: "pull"}}
+	i := api.Instance{State: cluster.Starting, Cause: cluster.CauseStart, Reason: "retrying; last attempt: connection refused", Progress: &api.Progress{Step: "pull"}}
 	p := &Project{Instances: map[string][]api.Instance{"app": {i}}}
 	w, at := newWatch(p), time.Now()
 	w.expect("app", 1, false)

@@ -47,7 +47,7 @@ func (r *Reader) Place(dest string, look Look) (directory string, err error) {
 	case missing && needsDirectory:
 		return "", noDirectory(dest)
 	case !missing && (needsDirectory || r.first.Typeflag == tar.TypeDir):
-		return "", invalid("the destination %q is not a directory", trimmed)
+		return "", cluster.WithCause(invalid("the destination %q is not a directory", trimmed), cluster.CauseInTheWay)
 	case missing:
 		target = trimmed
 	}

@@ -107,7 +107,7 @@ func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driv
 // restored is the machine of a recorded instance. Its carrier is not known yet.
 func restored(r record, boot string) machine {
 	m := machine{want: r.Want, generation: r.Generation, settled: r.Settled, boot: boot, ran: r.Boot, failure: r.Failure, retry: r.Retry}
-	m.cause = cmp.Or(r.Cause, cluster.ReleasedCause(r.Failure))
+	m.cause = cmp.Or(r.Cause, cluster.ReleasedCause(r.Failure)) // for records of 0.3 and earlier
 	m.restarts, m.imageVolumes, m.launched = r.keptRestarts(), r.ImageVolumes, r.Launched
 	if m.incoming = r.Incoming; r.Halted {
 		m.halt = halting

@@ -4,10 +4,10 @@ import (
 	"archive/tar"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -30,7 +30,7 @@ func (t transfer) outsideGrants(ctx context.Context, names []string) (outside []
 		switch err := answers[directory]; {
 		case err == nil:
 			outside = append(outside, name)
-		case strings.Contains(err.Error(), "does not exist"), strings.Contains(err.Error(), "not a directory"): // so the file is absent
+		case errors.Is(err, cluster.ErrNotFound), cluster.CauseOf(err) == cluster.CauseInTheWay: // so the file is absent
 		case client.Temporary(err):
 			return nil, err
 		default:

@@ -286,11 +286,10 @@ func (t transfer) copy(ctx context.Context, point string, names []string) {
 		return
 	}
 	err := localcopy.Send(ctx, t.project.Client, func(w io.Writer) error { return t.pack(w, point, names) }, t.instance.ID, client.Copy{Path: point, Extract: true})
-	switch {
-	case err == nil:
-	case strings.Contains(err.Error(), "cannot overwrite directory"):
-		err = fmt.Errorf("a directory with the service's own files is in the way; move it with `ciao compose exec %s mv`, and save again", t.Service)
-	case strings.Contains(err.Error(), "read-only file system"):
+	switch cluster.CauseOf(err) {
+	case cluster.CauseInTheWay:
+		err = fmt.Errorf("a directory or file of the service is in the way; move it with `ciao compose exec %s mv`, and save again", t.Service)
+	case cluster.CauseReadOnly:
 		err = errors.New("its file system is read-only; mount a writable folder there, or use the action rebuild")
 	}
 	t.settle(ctx, "copy", names, err)

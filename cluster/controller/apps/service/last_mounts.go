@@ -167,6 +167,7 @@ func foreignVolumes(r store.Reader, s cluster.Service, numbers []int) (losses []
 		}
 		volume := fmt.Sprintf("volume %s, which has the data of an earlier service %s", v.Name, owner)
 		losses = append(losses, loss{
+			cause:   cluster.CauseLeftVolume,
 			refusal: "it would get " + volume + "; choose another name, delete the volume, or use --force to take it over",
 			note:    s.Name + " takes over " + volume,
 		})

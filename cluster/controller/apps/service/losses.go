@@ -25,7 +25,7 @@ type loss struct {
 // lossOrder is the order in which losses are refused. Losses that fewer requests accept come first:
 // a client that renews a service's own volumes answers their refusal with Force, which must not
 // permit any other loss. Discards come last, because a client may reword their refusal.
-var lossOrder = []cluster.Cause{cluster.CauseVolume, "", cluster.CauseOwnVolume, cluster.CauseHiddenData, cluster.CauseLocalData}
+var lossOrder = []cluster.Cause{cluster.CauseVolume, cluster.CauseLeftVolume, "", cluster.CauseOwnVolume, cluster.CauseHiddenData, cluster.CauseLocalData}
 
 // judgeLosses refuses the first loss in lossOrder, and names the others. With Force it returns a
 // note for each instead.

@@ -152,11 +152,11 @@ func homeOf(r store.Reader, i cluster.Instance) string {
 func (s *situation) noNode(r store.Reader) string {
 	for _, i := range s.users {
 		if names := state.GrantsOfGroup(r, i); len(names) > 0 {
-			return fmt.Sprintf(state.NoRestoreNode+"node that has %s, and suits the instances with the data; an operator can add one with %s",
+			return fmt.Sprintf("waiting for a connected node that has %s, and suits the instances with the data; an operator can add one with %s",
 				state.GrantsTitle(names), state.AddNodeCommand(r, i.Tenant, names...))
 		}
 	}
-	return fmt.Sprintf(state.NoRestoreNode+"compute node that supports %s, and suits the instances with the data", state.RestoreFeature(s.restore.Source))
+	return fmt.Sprintf("waiting for a connected compute node that supports %s, and suits the instances with the data", state.RestoreFeature(s.restore.Source))
 }
 
 func (s *situation) place(tx store.Tx) error {

@@ -42,7 +42,7 @@ func Admit(tx store.Tx, old, s cluster.Service) error {
 		}
 		// A rollback may have left a route without a port. That must not block other changes.
 		problems.AddIf(lacksPort(r, s) && !(kept && lacksPort(r, old)), fmt.Sprintf("routes[%d].port", n),
-			"is needed for %s, because workload %s has neither a health check with a port nor exactly one TCP port; set port, or --port",
+			"is needed for %s, because workload %s has neither a health check with a port nor exactly one TCP port; set the route's port",
 			r.Name(), s.Current.Name)
 	}
 	if len(problems) > 0 || len(added) == 0 {

@@ -15,7 +15,7 @@ import (
 
 func TestRestoreWithoutANodeOfItsGrant(t *testing.T) {
 	db := looptest.Open(t)
-	r := cluster.Restore{ID: "r", Tenant: "blue", Instance: "z", State: cluster.CopyRunning, Reason: state.NoRestoreNode + "node"}
+	r := cluster.Restore{ID: "r", Tenant: "blue", Instance: "z", State: cluster.CopyRunning, Reason: "waiting for a node"}
 	i := cluster.Instance{ID: "z", Name: "z", Tenant: "blue", State: cluster.Pending, Desired: cluster.WantActive, Reason: "its node is gone", Restoring: r.ID}
 	i.Spec.Devices = []cluster.Device{{Grant: "zig"}}
 	looptest.Write(t, db, func(tx store.Tx) error { return errors.Join(state.Restores.Put(tx, r), state.Instances.Put(tx, i)) })

@@ -219,11 +219,11 @@ func pathError(name string, err error) error {
 	case cerrdefs.IsNotFound(err), strings.HasSuffix(err.Error(), "not a directory"):
 		return noSuchFile(name)
 	case strings.Contains(err.Error(), "read-only"):
-		return fmt.Errorf("%w: %q: read-only file system", cluster.ErrPermission, name)
+		return cluster.WithCause(fmt.Errorf("%w: %q: read-only file system", cluster.ErrPermission, name), cluster.CauseReadOnly)
 	case strings.Contains(err.Error(), "resource busy"):
 		return fmt.Errorf("%w: %q: a mounted file, such as /etc/hosts, cannot be replaced; change it with `ciao exec`", cluster.ErrInvalid, name)
 	case strings.Contains(err.Error(), "cannot overwrite"):
-		return fmt.Errorf("%w: %q: %w", cluster.ErrInvalid, name, err)
+		return cluster.WithCause(fmt.Errorf("%w: %q: %w", cluster.ErrInvalid, name, err), cluster.CauseInTheWay)
 	}
 	return classify(fmt.Sprintf("copy %q", name), err)
 }

@@ -62,7 +62,10 @@ func copyFiles(s *suite) {
 	s.must("copy under a new name", in("/tmp/link/b", archiveOf("file")))
 	s.must("copy into a directory of root", in(onDisk, archiveOf("./", "c")))
 	s.refused("copy half a file", in("/tmp/link/b", archiveOf("other")[:2000]), cluster.ErrInvalid)
-	s.refused("copy a directory over a file", in("/tmp/link/b", archiveOf("tree/")), cluster.ErrInvalid)
+	overFile := in("/tmp/link/b", archiveOf("tree/"))
+	if s.refused("copy a directory over a file", overFile, cluster.ErrInvalid); cluster.CauseOf(overFile) != cluster.CauseInTheWay {
+		s.Errorf("%v has the cause %q", overFile, cluster.CauseOf(overFile))
+	}
 	s.refused("copy below a file", in("/tmp/link/b/c", archiveOf("file")), cluster.ErrNotFound)
 	s.refused("copy into a missing directory", in("/tmp/missing/", archiveOf("file")), cluster.ErrNotFound)
 	var seen bytes.Buffer
