@@ -3,7 +3,6 @@ package guest
 import (
 	"archive/tar"
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -14,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -235,13 +235,11 @@ func (m *meter) Read(b []byte) (int, error) {
 }
 
 // Tail keeps the last few kilobytes of a program's output. The zero value is ready to use.
-type Tail struct{ b bytes.Buffer }
+type Tail struct{ b clip.Tail }
 
 func (t *Tail) Write(b []byte) (int, error) {
-	const most = 4096
-	t.b.Write(b[max(0, len(b)-most):])
-	t.b.Next(max(0, t.b.Len()-most))
-	return len(b), nil
+	t.b.Limit = 4096
+	return t.b.Write(b)
 }
 
 // String returns what was kept, without control characters other than newlines.

@@ -1,4 +1,4 @@
-// Package clip shortens text without splitting a character.
+// Package clip shortens text without splitting a character, and keeps the end of an output.
 package clip
 
 import "strings"

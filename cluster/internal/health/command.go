@@ -4,11 +4,11 @@ import (
 	"context"
 	"io"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // Runner executes the command of a check in one instance.
@@ -25,7 +25,7 @@ func Command(runner Runner, timeout cluster.Duration) Check {
 	return func(ctx context.Context) Result {
 		limited, cancel := context.WithTimeout(ctx, time.Duration(timeout))
 		defer cancel()
-		var output Tail
+		output := clip.Tail{Limit: MaxOutput}
 		code, err := runner.Run(limited, &output)
 		var result Result
 		switch {
@@ -41,33 +41,17 @@ func Command(runner Runner, timeout cluster.Duration) Check {
 		if err := runner.Alive(ctx); err != nil {
 			return unknown(err)
 		}
-		result.Output = output.String()
+		result.Output = OneLine(output.String())
 		return result
 	}
 }
 
-// maxOutput bounds how many bytes of a command's output are kept.
-const maxOutput = 256
+// MaxOutput bounds how many bytes of a command's output are kept.
+const MaxOutput = 256
 
-// Tail is a writer that keeps only the last bytes written.
-type Tail struct {
-	mu   sync.Mutex
-	text []byte
-}
-
-func (t *Tail) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.text = append(t.text, p[max(0, len(p)-maxOutput):]...)
-	t.text = t.text[max(0, len(t.text)-maxOutput):]
-	return len(p), nil
-}
-
-// String is the text on one line, without control characters.
-func (t *Tail) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(string(t.text), ""), func(r rune) bool {
+// OneLine returns a command's output on one line, without control characters.
+func OneLine(output string) string {
+	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(output, ""), func(r rune) bool {
 		return r == ' ' || !unicode.IsPrint(r)
 	}), " ")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
+	"github.com/ciaocloud/ciao/internal/clip"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -112,7 +113,7 @@ func (e *errands) start(ctx context.Context, s cluster.Service, one errand, pull
 func (e *errands) saveLog(ctx context.Context, s cluster.Service, one errand) error {
 	reading, cancel := context.WithTimeout(ctx, logWait-time.Second)
 	defer cancel()
-	var log tail
+	log := clip.Tail{Limit: maxLogBytes}
 	_ = e.env.Nodes.Log(reading, one.instance, logLines, &log) // an instance that never started has none
 	_, err := e.env.Store.Update(ctx, func(tx store.Tx) error {
 		row, missing := state.Services.Get(tx, s.ID)
@@ -120,22 +121,13 @@ func (e *errands) saveLog(ctx context.Context, s cluster.Service, one errand) er
 		if missing != nil || gone != nil {
 			return nil
 		}
-		if row.LastFailure.Time.Equal(s.LastFailure.Time) && len(log) > 0 {
-			row.LastFailure.Log = strings.ToValidUTF8(string(log), "")
+		if row.LastFailure.Time.Equal(s.LastFailure.Time) && log.String() != "" {
+			row.LastFailure.Log = strings.ToValidUTF8(log.String(), "")
 		}
 		i.Member.LogUntil = time.Time{}
 		return errors.Join(state.Services.Put(tx, row), state.Instances.Put(tx, i))
 	})
 	return err
-}
-
-// tail keeps the last maxLogBytes that were written to it.
-type tail []byte
-
-func (t *tail) Write(p []byte) (int, error) {
-	*t = append(*t, p[max(0, len(p)-maxLogBytes):]...)
-	*t = (*t)[max(0, len(*t)-maxLogBytes):]
-	return len(p), nil
 }
 
 // pull asks an instance's node for an image until it has it, the error is final, or the deadline

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/internal/child"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 const (
@@ -27,7 +28,7 @@ func (m *manager) runHook(ctx context.Context, action string, record state.ACMER
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.scaled(hookDeadline))
 	defer cancel()
-	var output tail
+	output := clip.Tail{Limit: maxHookOutput}
 	command := exec.CommandContext(ctx, m.DNSHook, action, record.Name, record.Value)
 	command.Dir, command.Env, command.Stdout, command.Stderr = "/", m.hookEnvironment(), &output, &output
 	defer child.Tie(command)()
@@ -41,8 +42,8 @@ func (m *manager) runHook(ctx context.Context, action string, record state.ACMER
 	case ctx.Err() != nil:
 		err = errors.New("it did not finish in time")
 	}
-	if len(output) > 0 {
-		err = fmt.Errorf("%w: %s", err, m.withoutProxyPassword(string(output)))
+	if text := output.String(); text != "" {
+		err = fmt.Errorf("%w: %s", err, m.withoutProxyPassword(text))
 	}
 	return fmt.Errorf("%w: %s %s: %w", errHook, m.DNSHook, action, err)
 }
@@ -73,13 +74,4 @@ func (m *manager) withoutProxyPassword(output string) string {
 		}
 	}
 	return output
-}
-
-// tail keeps the end of a program's output.
-type tail []byte
-
-func (t *tail) Write(p []byte) (int, error) {
-	*t = append(*t, p...)
-	*t = (*t)[max(0, len(*t)-maxHookOutput):]
-	return len(p), nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/internal/health"
 	"github.com/ciaocloud/ciao/cluster/node/driver"
+	"github.com/ciaocloud/ciao/internal/clip"
 )
 
 // Timeouts of hooks, before time_scale is applied.
@@ -75,7 +76,7 @@ func (c *fileCapture) hook(ctx context.Context, h driver.Held, key string, comma
 	limit = time.Duration(c.TimeScale * float64(limit))
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w: it did not finish within %s", cluster.ErrTimeout, limit))
 	defer cancel()
-	var output health.Tail
+	output := clip.Tail{Limit: health.MaxOutput}
 	code, err := executor.Exec(ctx, h.ID, driver.Execution{Command: command, Stdout: &output, Stderr: &output, Kill: true})
 	switch {
 	case err == nil && code == 0:
@@ -83,7 +84,7 @@ func (c *fileCapture) hook(ctx context.Context, h driver.Held, key string, comma
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case err == nil:
-		return fmt.Errorf("%w: %s of instance %s exited with code %d; try it with `ciao exec`: it printed %q", cluster.ErrConflict, key, h.Name, code, output.String())
+		return fmt.Errorf("%w: %s of instance %s exited with code %d; try it with `ciao exec`: it printed %q", cluster.ErrConflict, key, h.Name, code, health.OneLine(output.String()))
 	}
 	return fmt.Errorf("%s of instance %s: %w", key, h.Name, err)
 }
