@@ -41,6 +41,17 @@ func TestAdviceKeepsRestrictions(t *testing.T) {
 	}
 }
 
+func TestAdviceNamesAttributes(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	p, _ := start(t, block("volume", "data", "size_mib = 8")+
+		block("service", "db", "workload = {"+small+`, volumes = [{ size_mib = 1, target = "/a" }] }`))
+	p.Run(1, "CIAO_TENANT_ID= tofu apply", "set the attribute tenant")
+	p.Apply()
+	p.Edit(`"/a"`, `"/b"`)
+	p.Run(1, "tofu plan", "Instead of --force", "`discard_data = true`")
+}
+
 func TestSecretAwaitsServices(t *testing.T) {
 	require.Slow(t)
 	t.Parallel()

@@ -39,7 +39,10 @@ func TestFailedPullFallsBackToTheNodesImage(t *testing.T) {
 					w.run(1)
 					for _, i := range w.instances() {
 						if i.Spec.Pull == cluster.PullAlways && i.Desired == cluster.WantActive {
-							edit(w, state.Instances.Table, i.ID, func(i *cluster.Instance) { state.Enter(i, c.fails, "image web: pull: no", time.Now()) })
+							edit(w, state.Instances.Table, i.ID, func(i *cluster.Instance) {
+								state.Enter(i, c.fails, "image web: pull: no", time.Now())
+								i.Cause = cluster.CausePull
+							})
 						}
 					}
 				}
