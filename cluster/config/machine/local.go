@@ -104,3 +104,14 @@ func (local) Command(ctx context.Context, program string, args ...string) *exec.
 	}
 	return command
 }
+
+// Root is a directory of the user's in which files can be written.
+type Root = os.Root
+
+// OpenRoot opens a Root. An [Upload] has none.
+func OpenRoot(m Machine, directory string) (*Root, error) {
+	if IsUpload(m) {
+		return nil, errors.ErrUnsupported
+	}
+	return os.OpenRoot(directory)
+}

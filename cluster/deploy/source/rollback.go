@@ -125,7 +125,7 @@ func (r *Review) has(event deploy.Event) bool {
 func offerRollback(ctx context.Context, p *project.Project, failure error) error {
 	versions, _ := p.Client.SourceVersions(ctx, p.Name) // the failure matters more
 	at := defaultVersion(versions)
-	if at == 0 || versions[at].Current {
+	if at == 0 || versions[at].Current && !runsOtherImages(ctx, p, versions[at]) {
 		return failure
 	}
 	command := fmt.Sprint("ciao compose rollback --to ", versions[at].Version)
@@ -133,4 +133,14 @@ func offerRollback(ctx context.Context, p *project.Project, failure error) error
 		command += " -p " + p.Name
 	}
 	return fmt.Errorf("%w\nto return to the last version that was deployed, run `%s`", failure, command)
+}
+
+// runsOtherImages reports whether a service has another image than a version has pinned. A failed
+// version pins none, so it looks like the one before it if only a tag has moved.
+func runsOtherImages(ctx context.Context, p *project.Project, version api.SourceVersion) bool {
+	now, err := p.Refresh(ctx)
+	return err == nil && slices.ContainsFunc(now.Services, func(s api.Service) bool {
+		pinned := version.Pins[s.Name].Version()
+		return pinned != "" && s.ImageDigest != pinned
+	})
 }

@@ -35,6 +35,7 @@ services:
     command: *idle
     working_dir: /m/app
     environment: {RELEASE: "${RELEASE:-0}"}
+    deploy: {update_config: {monitor: 1ms}} # saves the wait for it to stay up
     volumes: [".:/m/app"]
     depends_on: {migrate: {condition: service_completed_successfully}}
   proxy:

@@ -222,14 +222,18 @@ func TestRollbackOfARebuiltTag(t *testing.T) {
 		return
 	}
 	w := &watcher{T: t, side: newMachine(t).ciaoSide(t, "local")}
-	write(t, w.directory, "compose.yaml", `services: {web: {image: "own:dev", init: true, command: sleep 1d}}`, 0o644, 0)
+	write(t, w.directory, "compose.yaml", `services: {web: {image: "own:dev", init: true, volumes: [/data],
+  command: "sh -c 'grep -q release-2 /m/image && sleep 2 || sleep 1d'", restart: always}}`, 0o644, 0)
 	deploy := func(release int) {
 		w.edit(buildImage("own:dev", release))
 		w.compose("up")
 		w.shows("web-1", "cat image", fmt.Sprint("release-", release))
 	}
 	deploy(1)
-	deploy(2)
+	w.edit(buildImage("own:dev", 2))
+	if got := w.run("", "up"); got.code != 4 || !strings.Contains(got.errors, "run `ciao compose rollback") {
+		t.Errorf("a release that dies: %+v", got)
+	}
 	w.compose("rollback", "--yes")
 	w.shows("web-1", "cat image", "release-1")
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/ciaocloud/ciao/cluster/config/machine"
 	"github.com/ciaocloud/ciao/cluster/internal/foldersync"
 )
 
@@ -79,7 +79,7 @@ func (c *comparison) askForChanged(ctx context.Context, names []string, room int
 // fetchCode fetches some files, and then the content of new directories level by level, so that it
 // never reads what git ignores.
 func (c *comparison) fetchCode(ctx context.Context, code map[string]*file) (fetched []string, err error) {
-	root, err := os.OpenRoot(c.local("."))
+	root, err := machine.OpenRoot(c.machine, c.local("."))
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func isPortable(name string) bool {
 var errEdited = errors.New("it has been edited meanwhile")
 
 // store creates a file, or replaces the version that was compared. The file appears whole.
-func (c *comparison) store(root *os.Root, f foldersync.Fetched, compared *file) error {
+func (c *comparison) store(root *machine.Root, f foldersync.Fetched, compared *file) error {
 	mode, replaces := 0o666|fs.FileMode(f.Mode&0o100)>>6*0o111, compared != nil && compared.local != nil
 	if f.Mode&0o077 == 0 {
 		mode &= 0o700
