@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 // This file watches the instances of an update that has no stable period (ADR 145). The watch holds
@@ -24,7 +25,7 @@ const (
 // has a stable period instead, unless its author has chosen to do without.
 func (r *roster) watched() []*member {
 	s := &r.service
-	if !IsCompose(*s) || s.Revisions == 1 || !s.Rollout.Active() && !s.Rollout.Halted() {
+	if !IsCompose(*s) || s.Revisions == 1 || s.Current.Good && !s.Rollout.Active() && !s.Rollout.Halted() {
 		return nil
 	}
 	if stable := *s.Policy().Stable; stable > 0 && stable < shortestWatched || !s.Rollout.Back && !r.runsUntried() {
@@ -66,10 +67,12 @@ func (p *planner) died(m *member) bool {
 	return m.Crashes() > 0 && m.Crashed.Last.After(started) && !p.hasRun(m, m.runningSince())
 }
 
-// noteDeaths marks the watched instances that have died, and puts them on trial again.
+// noteDeaths marks the watched instances that have died, and puts them on trial again. One that
+// starts anew, as after an evacuation, also gets a trial, and thus a deadline.
 func (p *planner) noteDeaths() {
 	for _, m := range p.watched() {
-		if m.died = p.died(m); m.died && !m.onTrial() && p.edit(m) {
+		restarts := m.State == cluster.Pending || m.State == cluster.Scheduled
+		if m.died = p.died(m); (m.died || restarts) && !m.onTrial() && p.edit(m) {
 			m.Member.Trial = p.s.now
 		}
 	}
@@ -90,7 +93,7 @@ func (p *planner) crashFails(m *member) bool {
 // absence of a node, because a crash may not have been reported yet.
 func (p *planner) watching() bool {
 	return slices.ContainsFunc(p.watched(), func(m *member) bool {
-		return m.died || m.State == cluster.Active && (m.away || !p.hasRun(m, latest(m.runningSince(), p.s.since)))
+		return m.died || !state.Ended(m.State) && (m.away || !p.hasRun(m, latest(m.runningSince(), p.s.since)))
 	})
 }
 
