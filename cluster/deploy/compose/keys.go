@@ -120,7 +120,7 @@ var rules = []rule{
 	{ignored, inService + ".deploy.resources.reservations.devices", "options", noEffect},
 	{supported, inService + ".deploy.restart_policy", "condition", "`on_exit`"},
 	{ignored, inService + ".deploy.restart_policy", "delay max_attempts window", unlimitedRestarts},
-	{supported, inService + ".deploy.update_config", "parallelism delay monitor failure_action order", "`update` and `drain`; `update.stable` is the longer of `delay` and `monitor`"},
+	{supported, inService + ".deploy.update_config", "parallelism delay monitor failure_action order", "`update` and `drain`; `update.stable` is the longer of `delay` and `monitor`; `monitor: 1ms` turns the [watch of an update](services.md#what-deployed-means) off"},
 	{ignored, inService + ".deploy.update_config", "max_failure_ratio", noEffect},
 
 	{supported, inService + ".networks.*", "aliases", "further DNS names in the project"},
