@@ -232,7 +232,7 @@ func (s *shop) randomCommand(random *rand.Rand) {
 	case choice < 9:
 		s.compose(slices.Concat([]string{"up", "-d", "--no-deps"}, pick("", "--force-recreate"), service)...)
 	case choice < 11:
-		s.compose(slices.Concat([]string{"restart"}, some)...)
+		s.compose(slices.Concat(pick("restart", "restart -t 1"), some)...)
 	case choice < 14:
 		s.compose(slices.Concat(pick("stop", "stop -t 1", "kill"), some)...)
 		s.randomEdit(random)
