@@ -83,32 +83,24 @@ func (s *session) app(version string) *cli.App {
 		},
 		Commands: slices.Concat(
 			[]*cli.Command{s.compose().Command()},
-			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
-			together("List and show resources; explain placement; print project files", s.list(), s.show(), s.explain(), s.source()),
-			together("Create, change and delete instances, volumes, …; undo deletions", s.create(), s.update(), s.delete(), s.undelete()),
-			together("Apply manifests; scale and roll back services", s.apply(), s.scale(), s.rollback()),
-			together("Run a command once; control instances, jobs and services", s.run(version), s.start(), s.stop(), s.restart(), s.waitFor()),
-			together("Show logs, what needs attention, or usage; test notifications", s.logs(), s.status(), s.top(), s.test()),
-			together("Reach into instances: commands, consoles, files and ports", s.exec(), s.console(), s.cp(), s.portForward()),
-			together("Attach and detach volumes and external IPs; back up data", s.attach(), s.detach(), s.backup()),
-			together("Open the web UI in your browser, or a prompt for these commands", s.web(version), s.shellCommand(version)),
-			together("Create, join or leave a cluster; pool machines without a centre",
+			terminal.Together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
+			terminal.Together("List and show resources; explain placement; print project files", s.list(), s.show(), s.explain(), s.source()),
+			terminal.Together("Create, change and delete instances, volumes, …; undo deletions", s.create(), s.update(), s.delete(), s.undelete()),
+			terminal.Together("Apply manifests; scale and roll back services", s.apply(), s.scale(), s.rollback()),
+			terminal.Together("Run a command once; control instances, jobs and services", s.run(version), s.start(), s.stop(), s.restart(), s.waitFor()),
+			terminal.Together("Show logs, what needs attention, or usage; test notifications", s.logs(), s.status(), s.top(), s.test()),
+			terminal.Together("Reach into instances: commands, consoles, files and ports", s.exec(), s.console(), s.cp(), s.portForward()),
+			terminal.Together("Attach and detach volumes and external IPs; back up data", s.attach(), s.detach(), s.backup()),
+			terminal.Together("Open the web UI in your browser, or a prompt for these commands", s.web(version), s.shellCommand(version)),
+			terminal.Together("Create, join or leave a cluster; pool machines without a centre",
 				s.host.Init(), s.host.Join(), s.host.Leave(), s.host.Edge(&s.output)),
-			together("Move instances; drain nodes, and return them to service", s.move(), s.evacuate(), s.uncordon(), s.restore()),
-			together("Add and remove controllers; back up and restore their store", s.promote(), s.demote(), s.store()),
-			together("Add addresses to a pool, and remove them", s.add(), s.remove()),
-			together("Revoke certificates and nodes; replace the CA", s.revoke(), s.host.Rotate()),
-			together("Trace commands; inspect the daemons' traffic; benchmark them", s.trace(), s.host.SSNTP(&s.output), s.host.Simulate()),
+			terminal.Together("Move instances; drain nodes, and return them to service", s.move(), s.evacuate(), s.uncordon(), s.restore()),
+			terminal.Together("Add and remove controllers; back up and restore their store", s.promote(), s.demote(), s.store()),
+			terminal.Together("Add addresses to a pool, and remove them", s.add(), s.remove()),
+			terminal.Together("Revoke certificates and nodes; replace the CA", s.revoke(), s.host.Rotate()),
+			terminal.Together("Trace commands; inspect the daemons' traffic; benchmark them", s.trace(), s.host.SSNTP(&s.output), s.host.Simulate()),
 		),
 	}
-}
-
-// together puts commands on one line of the help.
-func together(what string, commands ...*cli.Command) []*cli.Command {
-	for _, command := range commands {
-		command.Category = what
-	}
-	return commands
 }
 
 // Whose certificate a command takes.

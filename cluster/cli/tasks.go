@@ -47,7 +47,7 @@ func (s *session) addTaskCommands(app *cli.App) {
 	start.UsageText = "  start specs.json\n  start web-1 web-2"
 	stop.UsageText = "  stop web-1 web-2"
 	list.UsageText = "  list\n" + list.UsageText
-	app.Commands = append(app.Commands, together("Show an instance, or list the nodes that you can see", get, s.listVisibleNodes())...)
+	app.Commands = append(app.Commands, terminal.Together("Show an instance, or list the nodes that you can see", get, s.listVisibleNodes())...)
 }
 
 // impliedNoun returns the noun that start, stop, get or list mean without one.

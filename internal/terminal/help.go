@@ -139,3 +139,11 @@ func standard(flag cli.Flag) string {
 		return " (default " + strings.Replace(value, "m0s", "m", 1) + ")"
 	}
 }
+
+// Together puts commands on one line of the help.
+func Together(what string, commands ...*cli.Command) []*cli.Command {
+	for _, command := range commands {
+		command.Category = what
+	}
+	return commands
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -67,11 +68,20 @@ func (s Session) Command() *cli.Command {
 			choiceFlag("ansi", &m.verbosity.ansi, "auto", "always", "never"),
 			choiceFlag("progress", &m.verbosity.progress, "auto", "tty", "plain", "quiet"),
 		},
-		Subcommands: []*cli.Command{
-			m.up(), m.watch(), m.scale(), m.rollBack(), m.down(), m.oneOff(), m.pull(), m.build(), m.config(),
-			m.ps(), m.images(), m.ls(), m.logs(), m.exec(), m.stop(), m.start(), m.restart(), m.kill(), m.wait(), m.rm(),
-			m.cp(), m.port(), version(),
-		},
+		Subcommands: slices.Concat(
+			terminal.Together("Create or update the project's services; watch then sends them your edits", m.up(), m.watch()),
+			[]*cli.Command{m.scale(), m.rollBack(), m.down(), m.oneOff()},
+			terminal.Together("Pull or build the images of services; the next up uses them", m.pull(), m.build()),
+			[]*cli.Command{m.config()},
+			terminal.Together("List the project's instances, or their images", m.ps(), m.images()),
+			[]*cli.Command{m.ls()},
+			terminal.Together("Print the logs of services, or wait for their exit codes", m.logs(), m.wait()),
+			terminal.Together("Run a command in a service, or copy files to or from it", m.exec(), m.cp()),
+			terminal.Together("Stop services, or start them again; they keep their files and ports", m.stop(), m.start()),
+			[]*cli.Command{m.restart()},
+			terminal.Together("Kill services or send them a signal; delete stopped services", m.kill(), m.rm()),
+			[]*cli.Command{m.port(), version()},
+		),
 	}
 	addIgnoredFlags(root)
 	return root

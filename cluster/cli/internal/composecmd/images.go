@@ -20,9 +20,6 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// imagesHelpLine describes both pull and build in the help of `ciao compose`.
-const imagesHelpLine = "Pull or build the images of services; the next up uses them"
-
 func pullPolicyFlag(into *string) cli.Flag {
 	return &cli.StringFlag{
 		Name:        "pull",
@@ -77,7 +74,6 @@ func (m *composer) pull() *cli.Command {
 	var o project.PullOptions
 	return &cli.Command{
 		Name: "pull", ArgsUsage: "[SERVICE…]", Usage: "Pull the images of services; the next up replaces those that have changed",
-		Category:  imagesHelpLine,
 		UsageText: "  ciao compose pull && ciao compose up -d",
 		Flags: slices.Concat(shared.flags("include-deps"), []cli.Flag{
 			&cli.BoolFlag{Name: "ignore-pull-failures", Destination: &o.IgnoreFailures, Usage: "exit with 0 even if an image cannot be pulled"},
@@ -96,7 +92,6 @@ func (m *composer) build() *cli.Command {
 	var noCache, pull bool
 	return &cli.Command{
 		Name: "build", ArgsUsage: "[SERVICE…]", Usage: "Build and upload the images of services; the next up uses them",
-		Category:  imagesHelpLine,
 		UsageText: "  ciao compose build --pull web && ciao compose up -d",
 		Flags: slices.Concat(shared.flags("with-dependencies"), []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "build-arg", Usage: "set the build argument `NAME[=VALUE]`; may be repeated"}, &arguments),

@@ -41,16 +41,12 @@ func (m *composer) listFlags(quiet *bool, what string) []cli.Flag {
 	return []cli.Flag{format, &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Destination: quiet, Usage: "print only " + what}}
 }
 
-// psHelpLine describes both ps and images in the help of `ciao compose`.
-const psHelpLine = "List the project's instances, or their images"
-
 func (m *composer) ps() *cli.Command {
 	var all, quiet, names, whole bool
 	var statuses []string
 	var filter string
 	return &cli.Command{
 		Name: "ps", ArgsUsage: "[SERVICE…]", Usage: "List the project's instances", UsageText: "  ciao compose ps -a",
-		Category: psHelpLine,
 		Flags: append(m.listFlags(&quiet, "their ids"),
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Destination: &all, Usage: "include exited and stopped instances"},
 			terminal.Repeated(&cli.StringFlag{Name: "status", Usage: "only this `STATUS` of Docker's, such as running or exited"}, &statuses),
@@ -127,7 +123,6 @@ func (m *composer) images() *cli.Command {
 	var quiet bool
 	return &cli.Command{
 		Name: "images", ArgsUsage: "[SERVICE…]", Usage: "List the images of the project's instances", UsageText: "  ciao compose images",
-		Category:     psHelpLine,
 		Flags:        m.listFlags(&quiet, "their ids"),
 		Before:       func(*cli.Context) error { return m.Output.Check() },
 		BashComplete: m.completeServices,

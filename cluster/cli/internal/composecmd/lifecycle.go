@@ -86,18 +86,13 @@ func (m *composer) declares(run *cli.Context, name string) bool {
 	return files != nil && slices.ContainsFunc(files.Files.Services, func(s config.Service) bool { return s.Aliases[0] == name })
 }
 
-// stopHelpLine describes both stop and start in the help of `ciao compose`.
-const stopHelpLine = "Stop services, or start them again; they keep their files and ports"
-
 func (m *composer) stop() *cli.Command {
 	var grace *time.Duration
 	flags := []cli.Flag{graceFlag(&grace)}
 	const usage = "Stop services; they keep their files and ports"
-	command := m.onExisting("stop", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, _ terminal.Streams) error {
+	return m.onExisting("stop", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, _ terminal.Streams) error {
 		return p.Stop(ctx, selected, grace)
 	})
-	command.Category = stopHelpLine
-	return command
 }
 
 func (m *composer) start() *cli.Command {
@@ -109,7 +104,6 @@ func (m *composer) start() *cli.Command {
 		return p.StartWith(ctx, selected, mounts, timeout)
 	})
 	command.Before = func(run *cli.Context) error { mounts = m.mounts(run); return nil }
-	command.Category = stopHelpLine
 	return command
 }
 

@@ -34,7 +34,6 @@ func (m *composer) up() *cli.Command {
 	return &cli.Command{
 		Name: "up", ArgsUsage: "[SERVICE…]", Usage: "Create or update the project's services, and wait for them",
 		UsageText: "  ciao compose up --build --wait web   # --wait also fails if the port of a route does not answer",
-		Category:  upHelpLine,
 		Flags: append(slices.Concat(m.verbosity.flags(), o.attach.flags()),
 			&cli.BoolFlag{Name: "build", Destination: &o.Supply.Build, Usage: "build images even if they have been uploaded"},
 			&cli.BoolFlag{Name: "no-build", Destination: &o.Supply.NoBuild, Usage: "never build an image"},
@@ -44,7 +43,7 @@ func (m *composer) up() *cli.Command {
 			&cli.BoolFlag{Name: "no-deps", Destination: &m.flags.NoDeps, Usage: "leave the dependencies of the named services alone"},
 			&cli.BoolFlag{Name: "send-images", Destination: &o.Supply.SendImages, Usage: "pull images with your own Docker, and upload them"},
 			&cli.BoolFlag{Name: "force-recreate", Destination: &o.Recreate, Usage: "recreate services even if they have not changed"},
-			&cli.BoolFlag{Name: "always-recreate-deps", Destination: &o.RecreateDependencies, Usage: "recreate the dependencies of the named services"},
+			&cli.BoolFlag{Name: "always-recreate-deps", Destination: &o.RecreateDependencies, Hidden: true},
 			&cli.BoolFlag{Name: "no-recreate", Destination: &o.NoRecreate, Usage: "only start and scale the services that exist"},
 			&cli.BoolFlag{Name: "abort-on-container-exit", Destination: &o.Abort.OnExit, Usage: "print logs, and stop when a container exits"},
 			&cli.BoolFlag{Name: "abort-on-container-failure", Destination: &o.Abort.OnFailure, Usage: "print logs, and stop when a container fails"},

@@ -18,8 +18,6 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-const upHelpLine = "Create or update the project's services; watch then sends them your edits"
-
 // watchOptions are the flags of watch, and --watch of up.
 type watchOptions struct {
 	enabled, noUp, quiet bool
@@ -31,7 +29,6 @@ func (m *composer) watch() *cli.Command {
 	return &cli.Command{
 		Name: "watch", ArgsUsage: "[SERVICE…]", Usage: "Run up, and then send your edits to the services until Ctrl-C",
 		UsageText: "  ciao compose watch web",
-		Category:  upHelpLine,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "no-up", Destination: &o.watch.noUp, Usage: "do not build or start the services first"},
 			&cli.BoolFlag{Name: "quiet", Destination: &o.watch.quiet, Usage: "hide the output of rebuilds"},
