@@ -88,7 +88,7 @@ func TestComposeLifecycle(t *testing.T) {
 	}
 	says(t, 0, "compose -f compose.yaml --profile debug up -d --wait", `web +created +running +\S+:8080->80/tcp\n`)
 	writes.Store(0)
-	says(t, 0, "compose up --remove-orphans", `migrate +unchanged +completed`)
+	says(t, 0, "compose up --remove-orphans", `migrate +started +completed`)
 	says(t, 0, "apply -f "+inDirectory(t, "compose.yaml"), `web +unchanged`)
 	if writes.Load() > 0 {
 		t.Error("an up without changes has written")

@@ -51,7 +51,7 @@ var expected = map[string]string{
 		GET /tenants/{}, GET /tenants/{}/quota`,
 	"member": `POST /instances, DELETE /instances, DELETE /instances/{}, POST /instances/{}/start,
 		POST /instances/{}/stop, GET /instances/{}/logs, GET /instances/{}/exec, GET /instances/{}/console,
-		GET /instances/{}/attach, GET /instances/{}/image, GET /logs/{}/text,
+		GET /instances/{}/attach, GET /instances/{}/image, GET /instances/{}/tag, GET /logs/{}/text,
 		POST /snapshots, DELETE /snapshots/{}, POST /instances/{}/rollback, POST /volumes/{}/rollback,
 		GET /snapshots/{}/files, GET /snapshots/{}/copy-out, GET /backups/{}/files, GET /backups/{}/copy-out,
 		GET /volumes/{}/sync, GET /grants/{}/fingerprints,

@@ -175,7 +175,9 @@ func (p *Project) reportEdits(folder *edits.Folder, result edits.Result, dry boo
 		p.note("%s", text)
 	}
 	for _, text := range result.Warnings {
-		p.warn("%s", text)
+		if _, repeated := p.editWarnings.LoadOrStore(text, true); !repeated {
+			p.warn("%s", text)
+		}
 	}
 	if len(result.Unsettled) > 0 {
 		p.warn("%s was not sent, because it keeps changing; run the command again", folder.Shown(result.Unsettled[0]))

@@ -7,6 +7,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -46,6 +48,8 @@ type Project struct {
 	Origin string
 
 	manifest bool // the services of a manifest with this name are included
+	// editWarnings are those that were reported, because a command may compare a folder twice.
+	editWarnings *sync.Map
 }
 
 // Open reads a project by its name alone, with the services of a manifest of that name. Its Stop,
@@ -66,6 +70,7 @@ func Find(ctx context.Context, c *client.Client, id compose.Identity, observer d
 
 // Reread returns a snapshot with the current services, instances, workloads and volumes.
 func (p Project) Reread(ctx context.Context) (*Project, error) {
+	p.editWarnings = cmp.Or(p.editWarnings, new(sync.Map))
 	all, err := p.Client.Workloads(ctx)
 	if err != nil {
 		return nil, err

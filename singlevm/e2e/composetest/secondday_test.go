@@ -117,6 +117,8 @@ type shop struct {
 	origin *side
 	built  bool // web has both image and build
 	edits  int
+	// detached are the containers that --no-deps has given another configuration hash in Docker.
+	detached []string
 }
 
 func (m *machine) newShop(t *testing.T, name string, built bool) *shop {
@@ -289,6 +291,14 @@ func (s *shop) play(args []string, task ...string) {
 		})
 	})
 	command, named := args[0], args[len(args)-1]
+	if command == "up" && slices.Contains(args, "--no-deps") {
+		s.detached = append(s.detached, named+"-1")
+	}
+	for _, name := range s.detached {
+		if s.containers(s.T, s.docker)[name].ID != s.docker.ids[name] {
+			s.once = append(s.once, excuse{dependents, "^" + name + " started$"})
+		}
+	}
 	proxy := named == "proxy" || !slices.Contains(shopServices, named)
 	if slices.Contains([]string{"up", "start", "restart", "run", "exec"}, command) && named != "db" && !ciao.failed() {
 		if command != "restart" || s.ciao.ids[named+"-1"] != "" || proxy && len(s.ciao.ids) > 1 { // otherwise it has done nothing

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/internal/volumename"
 )
 
 // This file watches the instances of an update that has no stable period (ADR 145). The watch holds
@@ -37,14 +38,16 @@ func (r *roster) watched() []*member {
 }
 
 // runsUntried reports whether the current revision starts its program in a way that no good
-// revision has. A plain restart does not.
+// revision has. A plain restart does not, unless the program may come from a mounted folder.
 func (r *roster) runsUntried() bool {
 	s := &r.service
 	if s.Current.Good || s.Previous == nil {
 		return !s.Current.Good
 	}
 	_, needed := compareRevisions(s.Previous, &s.Current)
-	return needed >= restart || !maps.Equal(s.Previous.Secrets, s.Current.Secrets)
+	ofFolder := func(v cluster.VolumeSpec) bool { return volumename.IsOfFolder(s.Spec.Project, v.Volume) }
+	reloads := s.Current.Restarts > s.Previous.Restarts && (len(s.Current.Spec.HostMounts) > 0 || slices.ContainsFunc(s.Current.Spec.Volumes, ofFolder))
+	return needed >= restart || reloads || !maps.Equal(s.Previous.Secrets, s.Current.Secrets)
 }
 
 // runningSince is when the program of an active instance last started.

@@ -20,6 +20,10 @@ func stableFor(period time.Duration) func(*Request) {
 	return func(r *Request) { r.Spec.Update.Stable = new(cluster.Duration(period)) }
 }
 
+func restartAll(w *world) {
+	w.ok(w.act(func(tx store.Tx, s *cluster.Service) error { return Restart(tx, w.env.Site, s, Restarting{}) }))
+}
+
 // sinceLastStart is how long the youngest instance had run when the update ended.
 func (w *world) sinceLastStart() time.Duration {
 	var last time.Time
@@ -87,8 +91,13 @@ func TestWhichUpdatesAreWatched(t *testing.T) {
 		"monitor: 1ms":       {change: update(same, stableFor(time.Millisecond))},
 		"a manifest with 0s": {change: update(same, func(r *Request) { r.Spec.Labels = nil })},
 		"a one-shot":         {change: update(func(s *cluster.WorkloadSpec) { s.Image, s.OnExit = "task", cluster.StayExited })},
-		"a restart": {change: func(w *world) {
-			w.ok(w.act(func(tx store.Tx, s *cluster.Service) error { return Restart(tx, w.env.Site, s, Restarting{}) }))
+		"a restart":          {change: restartAll},
+		"a restart with a mounted folder": {watched: true, change: func(w *world) {
+			v := cluster.Volume{ID: "code", Tenant: tenant, Name: "shop-mount", SizeMiB: 1, Content: cluster.ContentFiles, State: cluster.VolumeAvailable}
+			w.must(func(tx store.Tx) error { return state.Volumes.Add(tx, v) })
+			spec := container("v2", stopFirst, cluster.VolumeSpec{Volume: v.Name, Target: "/app", Shared: true})
+			w.deploy(complete, spec, 1, fromCompose, func(r *Request) { r.Force = true })
+			restartAll(w)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -83,8 +83,7 @@ func (c *comparison) addWithParents(name string) {
 	}
 }
 
-// matters reports whether a problem with a file deserves a warning at every command. For other
-// files, one note is enough.
+// matters reports whether a problem with a file deserves a warning of its own at every command.
 func (c *comparison) matters(name string) bool {
 	return c.Scope != Tracked || c.git.listed[name] != unlisted
 }

@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster/internal/foldersync"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
@@ -147,7 +148,7 @@ func (c *comparison) decideDeletion(ctx context.Context, f *file, emptied bool) 
 var buildOutput = lazyregexp.New(`^(.*?/)??(\.next|\.nuxt|\.output|\.?venv|_site|build|dist|node_modules|out|target|vendor)/`)
 
 // followsDeletion reports whether a file that git never had is deleted with the user's copy. The
-// volume may have the only copy of data, so that holds just for a draft among the code, and for
+// volume may have the only copy of data, so that holds just for a draft of code, and for
 // build output that has been replaced.
 func (c *comparison) followsDeletion(f *file) bool {
 	if c.emptied {
@@ -156,7 +157,14 @@ func (c *comparison) followsDeletion(f *file) bool {
 	if output := strings.TrimSuffix(buildOutput.FindString(f.Path), "/"); output != "" && c.filled[output] {
 		return true
 	}
-	return !c.ignored[f.Path] && (c.Scope == All || c.git.listed[path.Dir(f.Path)] == tracked && f.Kind != foldersync.Directory)
+	return !c.ignored[f.Path] && (c.Scope == All || c.noGit == nil && c.sentFromHere().Has(asDraft(f.Has), time.Now()))
+}
+
+// asDraft returns what this machine's record also gets for a file that git lists, if it is sent or
+// fetched after the volume's first upload.
+func asDraft(v foldersync.Version) foldersync.Version {
+	v[0] = ^v[0]
+	return v
 }
 
 // wasTracked reports whether a deleted file is code that git has, rather than data.

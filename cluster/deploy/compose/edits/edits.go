@@ -182,8 +182,12 @@ func (c *comparison) apply(ctx context.Context) error {
 	}
 	var versions []foldersync.Version
 	for _, change := range c.writes {
-		if change.Action == foldersync.Write {
-			versions = append(versions, change.Sent.Version)
+		if change.Action != foldersync.Write {
+			continue
+		}
+		versions = append(versions, change.Sent.Version)
+		if change.Kind != foldersync.Directory && (c.Scope == Named || c.git.listed[change.Path] == untracked) {
+			versions = append(versions, asDraft(change.Sent.Version))
 		}
 	}
 	if len(versions) > 0 {

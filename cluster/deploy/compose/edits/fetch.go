@@ -102,7 +102,7 @@ func (c *comparison) fetchCode(ctx context.Context, code map[string]*file) (fetc
 			case f.Kind == foldersync.Regular && c.store(root, f, code[f.Path]) == nil:
 				content, version := foldersync.Hash(f.Path, f.Kind, "")
 				_, _ = content.Write(f.Content)
-				fetched, versions, room = append(fetched, f.Path), append(versions, version()), room-int64(len(f.Content))
+				fetched, versions, room = append(fetched, f.Path), append(versions, version(), asDraft(version())), room-int64(len(f.Content))
 			}
 		}
 		ignored := c.git.ignored(ctx, below)

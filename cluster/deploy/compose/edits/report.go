@@ -37,25 +37,44 @@ func (c *comparison) result(earlier Result) Result {
 			r.Deleted = append(r.Deleted, change.Path)
 		}
 	}
-	r.Warnings, r.Notes = c.problems(true), c.notes()
+	r.Warnings, r.Notes = c.warnings(), c.notes()
 	return r
 }
 
-// problems explains the edits that could not be sent: those that matter, or the others.
-func (c *comparison) problems(matter bool) (all []string) {
+func (c *comparison) warnings() []string {
+	all := c.explainUnreadable(true)
+	var code, others []*file
+	for _, f := range c.conflicts {
+		if c.matters(f.Path) || f.local == nil || f.isDirectory() {
+			code = append(code, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	if len(others) == 1 {
+		code, others = append(code, others[0]), nil
+	}
+	for _, f := range code[:min(len(code), 2*maxListed)] {
+		all = append(all, c.explainConflict(f))
+	}
+	if more := len(code) - 2*maxListed; more > 0 {
+		all = append(all, fmt.Sprintf("volume %s keeps %d more such files", c.Volume, more))
+	}
+	if len(others) > 0 { // a build on both sides changes many
+		service, _ := c.Target(others[0].Path)
+		all = append(all, fmt.Sprintf("%s keeps its own version of %s; to overwrite %s with yours, run `%s`", service, c.some(others), them(others), each(others, c.sendCommand)))
+	}
+	return all
+}
+
+// explainUnreadable names the files that could not be sent: those that matter, or the others.
+func (c *comparison) explainUnreadable(matter bool) (all []string) {
 	unreadable := slices.DeleteFunc(slices.Clone(c.unreadable), func(r foldersync.Refusal) bool { return matter != (c.matters(r.Path) || r.Path == ".") })
 	for _, problem := range unreadable[:min(len(unreadable), maxListed)] {
 		all = append(all, fmt.Sprintf("cannot send %s: %s", c.Shown(problem.Path), problem.Problem))
 	}
 	if more := len(unreadable) - maxListed; more > 0 {
 		all = append(all, fmt.Sprintf("cannot send %d more files of %s", more, c.Shown(".")))
-	}
-	conflicts := slices.DeleteFunc(slices.Clone(c.conflicts), func(f *file) bool { return matter != (c.matters(f.Path) || f.local == nil) })
-	for _, f := range conflicts[:min(len(conflicts), 2*maxListed)] {
-		all = append(all, c.explainConflict(f))
-	}
-	if more := len(conflicts) - 2*maxListed; more > 0 {
-		all = append(all, fmt.Sprintf("volume %s keeps %d more such files", c.Volume, more))
 	}
 	return all
 }
@@ -82,7 +101,7 @@ func (c *comparison) notes() (all []string) {
 		service, _ := c.Target(database)
 		all = append(all, DatabaseNote(c.Shown(database), service))
 	}
-	return c.unlessRepeated(slices.Concat(all, c.problems(false), c.noteUnsent(), c.noteTheirs(), c.noteLeftOver()))
+	return c.unlessRepeated(slices.Concat(all, c.explainUnreadable(false), c.noteUnsent(), c.noteTheirs(), c.noteLeftOver()))
 }
 
 // DatabaseNote says that the edits of a database are not sent.
@@ -99,9 +118,6 @@ func (c *comparison) unlessRepeated(notes []string) []string {
 	key := fmt.Sprintf("noted/%.16x", sha256.Sum256([]byte(c.volume.ID)))
 	last, now := string(c.machine.Recall(key)), ""
 	var edited []byte
-	for _, f := range c.conflicts {
-		edited = append(edited, f.version[:]...)
-	}
 	for _, f := range c.unsent {
 		edited = fmt.Append(edited, f.local.ModTime.UnixNano())
 	}
@@ -138,7 +154,8 @@ func (c *comparison) noteTheirs() (notes []string) {
 	}
 	if len(deleted) > 0 {
 		service, _ := c.Target(deleted[0].Path)
-		notes = append(notes, fmt.Sprintf("%s has deleted %s in its volume; to send %s again, run `%s`", service, c.some(deleted), them(deleted), each(deleted, c.sendCommand)))
+		notes = append(notes, fmt.Sprintf("%s has deleted %s in its volume; delete yours too, or to send %s again, run `%s`",
+			service, c.some(deleted), them(deleted), each(deleted, c.sendCommand)))
 	}
 	return notes
 }
@@ -171,13 +188,17 @@ const (
 func (c *comparison) noteUnsent() (notes []string) {
 	for _, f := range c.unsent[:min(len(c.unsent), maxListed)] {
 		service, target := c.Target(f.Path)
-		if f.why == huge {
+		own := fmt.Sprintf("%s is not sent, because %s has created its own; ", c.Shown(f.Path), service)
+		switch {
+		case f.why == huge:
 			notes = append(notes, fmt.Sprintf("%s is not sent to %s, because it has more than %d GiB or too many files; `ciao compose watch` sends it",
 				c.Shown(f.Path), service, maxNewBytes>>30))
-			continue
+		case buildOutput.MatchString(path.Base(f.Path) + "/"):
+			notes = append(notes, own+fmt.Sprintf("to delete that and use yours, run `ciao compose exec %s rm -r %s`", service, supply.Quoted(target)))
+		default: // it may have the only copy of data
+			notes = append(notes, own+fmt.Sprintf("to add your files, which replace those of the same names, run `ciao compose cp %s %s`",
+				supply.Quoted(c.Shown(f.Path)+"/."), supply.Quoted(service+":"+target)))
 		}
-		notes = append(notes, fmt.Sprintf("%s is not sent, because %s has created its own; to delete that and use yours, run `ciao compose exec %[2]s rm -r %s`",
-			c.Shown(f.Path), service, supply.Quoted(target)))
 	}
 	return notes
 }

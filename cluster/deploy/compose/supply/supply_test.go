@@ -39,8 +39,8 @@ func TestBuilds(t *testing.T) {
 	if calls := f.calls(); !strings.Contains(calls, want) || strings.Count(calls, "--platform") != 1 {
 		t.Errorf("the calls lack one %q:\n%s", want, calls)
 	}
-	if f.up(f.built(), Options{}); f.calls() != "" {
-		t.Error("the second up ran docker")
+	if f.up(f.built(), Options{}); f.calls() != "image inspect -- me/web\n" {
+		t.Error("the second up did more than look at the tag")
 	}
 	f.yields("1")
 	write(t, f.engine+"/image-me_web", inspected("the user's", runtime.GOARCH, "x"))
@@ -160,6 +160,25 @@ func TestInterruptedUploads(t *testing.T) {
 	}
 }
 
+func TestRebuiltTagsOfUploads(t *testing.T) {
+	f := newFixture(t)
+	p := f.built()
+	p.Builds[0].Pull = cluster.PullMissing
+	p.Builds = p.Builds[:1]
+	tag := func(version string) { write(t, f.engine+"/image-me_web", inspected(version, runtime.GOARCH, version)) }
+	f.yields("built")
+	tag("1")
+	f.up(p, Options{}, "shop-web created")
+	f.up(p, Options{})
+	tag("2")
+	f.up(p, Options{DryRun: true}, "shop-web changed")
+	f.up(p, Options{}, "shop-web changed")
+	f.up(p, Options{Build: true}, "shop-web changed")
+	f.up(p, Options{}) // the tag is older than the build
+	tag("1")
+	f.up(p, Options{}, "shop-web changed")
+}
+
 func TestSentImages(t *testing.T) {
 	f := newFixture(t)
 	f.yields("1")
@@ -176,7 +195,7 @@ func TestSentImages(t *testing.T) {
 		t.Errorf("the other platform's image was not pulled once by digest:\n%s", calls)
 	}
 	p = f.project(db, db)
-	if f.up(p, Options{}); p.Files.Workloads[1].Spec.Image != sentName("shop", db) || f.calls() != "" {
+	if f.up(p, Options{}); p.Files.Workloads[1].Spec.Image != sentName("shop", db) || strings.Contains(f.calls(), "pull") {
 		t.Errorf("without the flag, the image is %s", p.Files.Workloads[1].Spec.Image)
 	}
 	p = f.project(cache)
@@ -250,8 +269,8 @@ func TestRollbackOfBuild(t *testing.T) {
 	if now, err := f.c.Image(t.Context(), "shop-web"); err != nil || now.ID != first.ID {
 		t.Errorf("the image is %+v, %v", now, err)
 	}
-	if f.up(f.built(), Options{}); !strings.Contains(f.said.String(), "keeps the earlier image") || f.calls() != "" {
-		t.Errorf("a plain up has run Docker, or says only:\n%s", &f.said)
+	if f.up(f.built(), Options{}); !strings.Contains(f.said.String(), "keeps the earlier image") || strings.Contains(f.calls(), "build") {
+		t.Errorf("a plain up has built the image, or says only:\n%s", &f.said)
 	}
 }
 
