@@ -70,6 +70,23 @@ func says(t *testing.T, code int, line string, patterns ...string) {
 	}
 }
 
+func TestComposeRestartsDependents(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	const file = `services:
+  db: {image: "db:1"}
+  app: {image: app, depends_on: {db: {condition: service_started, restart: true}}}
+  web: {image: web, depends_on: [app]}
+`
+	enterProject(t, "shop", file)
+	says(t, 0, "compose up")
+	says(t, 0, "compose restart db", `^db: restarting\napp: restarting\n((db|app): [^\n]*\n)*$`)
+	says(t, 0, "compose restart --no-deps db", `^(db: [^\n]*\n)*$`)
+	says(t, 0, "compose up", `app +unchanged`)
+	rewrite(t, file, "db:1", "db:2")
+	says(t, 0, "compose up", `db +changed.*app +changed.*web +unchanged`)
+}
+
 func TestComposeLifecycle(t *testing.T) {
 	parallel(t)
 	a := apiservertest.NewCluster(t)
@@ -90,15 +107,15 @@ func TestComposeLifecycle(t *testing.T) {
 	writes.Store(0)
 	says(t, 0, "compose up --remove-orphans", `migrate +started +completed`)
 	says(t, 0, "apply -f "+inDirectory(t, "compose.yaml"), `web +unchanged`)
-	if writes.Load() > 0 {
-		t.Error("an up without changes has written")
+	if writes.Load() != 2 {
+		t.Error("an up without changes has done more than run migrate again")
 	}
 
 	setenv(t, "SHOP_KEY", "two")
 	says(t, 0, "compose stop db_main migrate", `^db_main: stopped\n$`)
 	says(t, 0, "compose ps --services", `^tools\nweb\n$`)
 	says(t, 4, "compose exec db_main true", `not running \(stopped\)`)
-	says(t, 0, "compose up", `db_main +started`, `migrate +unchanged`, `web +changed`)
+	says(t, 0, "compose up", `db_main +started`, `migrate +started`, `web +changed`)
 
 	chdir(t, t.TempDir())
 	says(t, 0, "compose -p shop restart migrate", `^migrate: restarting\n.*migrate: completed\n$`)

@@ -100,7 +100,7 @@ var rules = []rule{
 	{supported, inService + ".secrets", "source target", "`secrets` and `secret_targets`"},
 	{ignored, inService + ".secrets", "uid gid mode", "ignored; every user of the container can read its secrets"},
 	{supported, inService + ".depends_on.*", "condition required", "`depends_on`"},
-	{ignored, inService + ".depends_on.*", "restart", "ignored; a service is not restarted with its dependencies, whose addresses stay the same"},
+	{supported, inService + ".depends_on.*", "restart", "the service restarts when `up` updates the dependency, or `restart` names it"},
 	{supported, inService + ".env_file", "path required format", "as in Docker Compose"},
 	{supported, inService + ".extends", "file service", "local files only"},
 	{supported, inService + ".ulimits.*", "soft hard", "`ulimits`"},

@@ -98,6 +98,12 @@ func (s *service) dependencies() (all []cluster.Dependency) {
 			s.t.refuse(k, "%s is only in the profile %s; pass --profile %[2]s, or add required: false", name, other.Profiles[0])
 		case s.t.active[name], s.t.noDeps:
 			all = append(all, cluster.Dependency{Service: s.t.serviceNames[name], Condition: conditions[dependency.Condition], Optional: !dependency.Required})
+			if own := s.t.serviceNames[s.Name]; dependency.Restart {
+				if s.t.out.RestartsWith == nil {
+					s.t.out.RestartsWith = map[string][]string{}
+				}
+				s.t.out.RestartsWith[own] = append(s.t.out.RestartsWith[own], s.t.serviceNames[name])
+			}
 		}
 	}
 	return all

@@ -54,6 +54,8 @@ type Project struct {
 	Watches   []Watch
 	// Platforms lists the services that ask for an architecture.
 	Platforms []Platform
+	// RestartsWith maps services to the dependencies that have `restart: true`, by cluster name.
+	RestartsWith map[string][]string
 	// FolderVolumes names the volumes that stand for mounted folders and files.
 	FolderVolumes []string
 	// Replaced maps the volumes whose place grants take to their paths.

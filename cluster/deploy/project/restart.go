@@ -3,10 +3,12 @@ package project
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose"
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
@@ -68,6 +70,41 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 	}
 	_, err = w.wait(ctx, o.Timeout)
 	return err
+}
+
+// WithFollowers adds the services that the files restart with any of these. files may be nil.
+func (p *Project) WithFollowers(selected []api.Service, files *compose.Project) (all []api.Service) {
+	for _, s := range p.Services {
+		if includes(selected, s.Name) || files != nil && follows(files, s, namesOf(all, serviceName)) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+func follows(files *compose.Project, s api.Service, restarted []string) bool {
+	return slices.ContainsFunc(files.RestartsWith[s.Name], func(name string) bool { return slices.Contains(restarted, name) })
+}
+
+// restartFollowers restarts the running services that the files restart with one that a plan has
+// updated. The controller holds each restart until its dependencies are met.
+func (u *upRun) restartFollowers(ctx context.Context, plan *deploy.Plan, w *watch) error {
+	var restarted []string
+	for _, step := range plan.ServiceSteps() {
+		switch s, _ := u.before.Service(step.Name); {
+		case step.Effect == cluster.EffectReplace, step.Effect == cluster.EffectRestart:
+		case u.before.serves(s) && follows(u.project, s, restarted):
+			now, err := u.client.RestartService(ctx, s.ID, api.RestartService{})
+			if err != nil {
+				return fmt.Errorf("restart %s: %w", composeName(s), err)
+			}
+			w.expect(s.Name, now.Revision, false)
+		default:
+			continue
+		}
+		restarted = append(restarted, step.Name)
+	}
+	return nil
 }
 
 // withoutBlockers returns a service's dependencies, except those that would block its restart.

@@ -225,6 +225,9 @@ func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	for _, step := range p.ServiceSteps() {
 		w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
 	}
+	if err := u.restartFollowers(ctx, p, w); err != nil {
+		return Outcome{}, err
+	}
 	if err := u.scaleKept(ctx, w); err != nil {
 		return Outcome{}, err
 	}

@@ -32,7 +32,6 @@ func IgnoredFlags() []IgnoredFlag {
 		{"up", "menu=false", "there is no menu"},
 		{"up logs", "no-color", "the output has no colors"},
 		{"start", "wait", "start always waits"},
-		{"restart", "no-deps", "only the named services restart"},
 		{"watch", "prune=true", "a rebuild always deletes the image that it has replaced"},
 		{"ps", "orphans=true", "ps always lists services that have left the files"},
 		{"ls", "all a", "ls always lists stopped projects"},

@@ -109,7 +109,10 @@ func (m *composer) start() *cli.Command {
 
 func (m *composer) restart() *cli.Command {
 	var o project.RestartOptions
+	var alone bool
+	var files *compose.Project // for their depends_on
 	flags := []cli.Flag{
+		&cli.BoolFlag{Name: "no-deps", Destination: &alone, Usage: "leave out the dependents that have restart: true"},
 		&cli.BoolFlag{Name: "pull", Destination: &o.Pull, Usage: "pull the images again, and replace the instances"},
 		&cli.BoolFlag{Name: "force", Destination: &o.Force, Usage: "allow discarding data that is on no volume, such as a VM's root disk"},
 		graceFlag(&o.Grace), waitTimeoutFlag(&o.Timeout),
@@ -117,13 +120,15 @@ func (m *composer) restart() *cli.Command {
 	command := m.onExisting("restart", "Restart services with their current mounted files, and wait for them", flags,
 		func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 			o.Incidental, o.Supply.Progress, o.Supply.Meter = m.onlyName(), streams.Err, display.NewProgress(streams.Err)
-			return p.Restart(ctx, selected, o)
+			return p.Restart(ctx, p.WithFollowers(selected, files), o)
 		})
 	command.Before = func(run *cli.Context) error {
 		if o.Pull && run.IsSet("timeout") {
 			return terminal.Usage("use either --pull or --timeout")
 		}
-		o.Load = m.mounts(run).Load
+		if o.Load = m.mounts(run).Load; !alone && !m.onlyName() && run.Args().Present() {
+			files = m.outline(run)
+		}
 		return nil
 	}
 	return command
