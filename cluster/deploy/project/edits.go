@@ -53,7 +53,13 @@ func (p *Project) mountsFiles(s api.Service) bool {
 // those services, or nil if there are none.
 func (p *Project) sendFolders(ctx context.Context, selected []api.Service, m Mounts) (*compose.Project, error) {
 	mounting := where(selected, p.mountsFiles)
-	if len(mounting) == 0 || m.Load == nil || m.Incidental && p.away() {
+	if len(mounting) == 0 || m.Load == nil {
+		return nil, nil
+	}
+	if m.Incidental && p.away() {
+		if p.Directory != "" {
+			p.note("the mounted files are those of %s, so the edits of this directory are not sent", p.home())
+		}
 		return nil, nil
 	}
 	files, err := m.Load(namesOf(mounting, composeName))
@@ -81,7 +87,7 @@ func (p *Project) Exec(ctx context.Context, i api.Instance, m Mounts, run func()
 	m.Incidental = true
 	files, err := p.sendFolders(ctx, []api.Service{s}, m)
 	if ctx.Err() != nil {
-		return context.Cause(ctx)
+		return ctx.Err()
 	} else if err != nil {
 		p.warn("%v", err)
 		return run()
@@ -123,8 +129,10 @@ func (p *Project) sendEdits(ctx context.Context, m machine.Machine, folders []co
 		if !exists {
 			continue
 		}
-		w.Views = slices.Concat(where(w.Views, p.isUsable), where(w.Views, func(v compose.View) bool { return !p.isUsable(v) }))
+		preferred := func(v compose.View) bool { return !v.ReadOnly && !p.isIdle(v.Service) } // in messages
+		w.Views = append(where(w.Views, preferred), slices.DeleteFunc(slices.Clone(w.Views), preferred)...)
 		folder := edits.New(p.Client, m, w, v)
+		folder.Idle = p.isIdle
 		result, err := folder.Send(ctx, request)
 		if errors.Is(err, errors.ErrUnsupported) {
 			p.note("your edits of %s are not sent: %v", folder.Shown("."), err)
@@ -136,9 +144,15 @@ func (p *Project) sendEdits(ctx context.Context, m machine.Machine, folders []co
 	return nil
 }
 
-// isUsable reports whether the commands that a message advises would work in a mount.
-func (p *Project) isUsable(v compose.View) bool {
-	return !v.ReadOnly && slices.ContainsFunc(p.Services, func(s api.Service) bool { return composeName(s) == v.Service && p.serves(s) })
+// isIdle reports whether the service with a Compose name is not running, or is about to complete.
+func (p *Project) isIdle(name string) bool {
+	return !slices.ContainsFunc(p.Services, func(s api.Service) bool { return composeName(s) == name && p.serves(s) && !p.isAwaited(s) })
+}
+
+// isAwaited reports whether another service waits for this one to complete.
+func (p *Project) isAwaited(s api.Service) bool {
+	awaits := func(d cluster.Dependency) bool { return d.Service == s.Name && d.Until() == cluster.UntilCompleted }
+	return slices.ContainsFunc(p.Services, func(other api.Service) bool { return slices.ContainsFunc(other.DependsOn, awaits) })
 }
 
 func (p *Project) reportEdits(folder *edits.Folder, result edits.Result, dry bool) {
@@ -192,6 +206,11 @@ func (u *upRun) sendEdits(ctx context.Context) error {
 	}
 	if u.NoEdits {
 		return nil
+	}
+	for _, s := range where(u.rerunnable(), u.before.isAwaited) {
+		if u.before.serves(s) && u.before.mountsFiles(s) {
+			u.before.note("%s is still running from an earlier command; if you have edited its files since, run `ciao compose up` again afterwards", composeName(s))
+		}
 	}
 	return u.before.sendEdits(ctx, u.project.Machine, writtenFolders(u.project), edits.Request{Scope: u.Edits, DryRun: u.DryRun})
 }

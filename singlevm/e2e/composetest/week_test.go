@@ -244,6 +244,35 @@ func TestRollbackOfARebuiltTag(t *testing.T) {
 	}
 }
 
+// TestAdviceWithoutAContainer follows the notes of a project that only has one-off containers.
+func TestAdviceWithoutAContainer(t *testing.T) {
+	require.Slow(t)
+	if require.RanOnOwnMachine(t, unpackCompose) {
+		return
+	}
+	m := newMachine(t)
+	w := &watcher{T: t, side: m.ciaoSide(t, "tools")}
+	write(t, w.directory, "compose.yaml", `services: {tool: {image: "ciao-busybox:local", working_dir: /m, volumes: [".:/m"]}}`, 0o644, 0)
+	w.edit(commit + "git init -q; echo '*.env' >.gitignore; echo 1 | tee a b; commit")
+	follow := func(script string) {
+		t.Helper()
+		said := w.compose("run", "--rm", "-T", "tool", "sh", "-c", script)
+		advice := regexp.MustCompile("run `([^`]*)`\n").FindAllStringSubmatch(said, -1)
+		if len(advice) == 0 {
+			t.Fatalf("no advice in:\n%s", said)
+		}
+		for _, command := range advice {
+			w.edit(fmt.Sprintf(". %s; PATH=%s:$PATH; %s", m.ciao()[3], m.programs, command[1]))
+		}
+	}
+	follow("ln -s a link; rm b")
+	w.edit(`test "$(readlink link)" = a; echo 1 >x.env`)
+	w.compose("run", "--rm", "-T", "tool", "cat", "b", "x.env")
+	w.edit("rm x.env")
+	follow("true")
+	w.compose("run", "--rm", "-T", "tool", "test", "!", "-e", "x.env")
+}
+
 // TestSecondWorktree has two checkouts of a project that its file names.
 func TestSecondWorktree(t *testing.T) {
 	require.Slow(t)

@@ -89,7 +89,7 @@ func (p *composePrinter) kept(e project.Kept) {
 			p.say("%s: stopped and kept, because it has data in a VOLUME of its image; %s", name, remedy)
 		}
 	case e.Reason == project.KeptInactive:
-		p.say("note: kept %s that no active service uses: %s; `ciao compose --profile '*' down -v` deletes them", e.Kind, names)
+		p.say("note: kept %s that no active service uses: %s; to delete them, repeat the command with --profile '*' before down", e.Kind, names)
 	case e.Reason == project.KeptInUse:
 		p.say("kept %s that other services use: %s", e.Kind, names)
 	case e.Reason == project.KeptUndeclared:

@@ -69,6 +69,10 @@ type Syncer interface {
 // Folder is a mounted directory and its volume.
 type Folder struct {
 	compose.WrittenPath
+	// Idle, if set, reports whether a service may have no running container when the user follows
+	// a message's advice.
+	Idle func(service string) bool
+
 	client  Syncer
 	machine machine.Machine
 	volume  api.Volume

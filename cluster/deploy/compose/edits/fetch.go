@@ -93,6 +93,7 @@ func (c *comparison) fetchCode(ctx context.Context, code map[string]*file) (fetc
 		for _, f := range changed {
 			switch left--; {
 			case !f.Whole || !isPortable(path.Base(f.Path)):
+			case slices.ContainsFunc(f.Children, databaseMarker.MatchString):
 			case f.Kind == foldersync.Directory && root.Mkdir(f.Path, 0o777) == nil:
 				for _, child := range f.Children {
 					if name := strings.TrimSuffix(child, "/"); isPortable(name) && !IsScratch(name) && !IsDatabaseFile(name) {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/internal/foldersync"
 )
 
@@ -83,7 +82,7 @@ func (c *comparison) explainConflict(f *file) string {
 	service, target := c.Target(f.Path)
 	remedy := "to overwrite it, run `" + c.sendCommand(f) + "`"
 	if f.local == nil || f.isDirectory() {
-		remedy = "to delete it, run `" + c.deleteCommand([]*file{f}) + "`"
+		remedy = "to delete it, run `" + c.deleteCommand("", f) + "`"
 	}
 	return fmt.Sprintf("%s keeps %s, because it may have written that file; to compare it with yours, run `%s`; %s",
 		service, target, c.fetchCommand(f, ".theirs"), remedy)
@@ -169,7 +168,7 @@ func (c *comparison) noteLeftOver() []string {
 	}
 	service, _ := c.Target(c.leftOver[0].Path)
 	return []string{fmt.Sprintf("%s keeps %s, which this machine no longer has and git cannot restore; to delete %s, run `%s`",
-		service, c.some(c.leftOver), them(c.leftOver), c.deleteCommand(c.leftOver[:min(len(c.leftOver), maxListed)]))}
+		service, c.some(c.leftOver), them(c.leftOver), c.deleteCommand("", c.leftOver[:min(len(c.leftOver), maxListed)]...))}
 }
 
 // unsent is a new path of the user's that is left out as a whole.
@@ -187,17 +186,16 @@ const (
 
 func (c *comparison) noteUnsent() (notes []string) {
 	for _, f := range c.unsent[:min(len(c.unsent), maxListed)] {
-		service, target := c.Target(f.Path)
+		service, _ := c.Target(f.Path)
 		own := fmt.Sprintf("%s is not sent, because %s has created its own; ", c.Shown(f.Path), service)
 		switch {
 		case f.why == huge:
 			notes = append(notes, fmt.Sprintf("%s is not sent to %s, because it has more than %d GiB or too many files; `ciao compose watch` sends it",
 				c.Shown(f.Path), service, maxNewBytes>>30))
 		case buildOutput.MatchString(path.Base(f.Path) + "/"):
-			notes = append(notes, own+fmt.Sprintf("to delete that and use yours, run `ciao compose exec %s rm -r %s`", service, supply.Quoted(target)))
+			notes = append(notes, own+"to delete that and use yours, run `"+c.deleteCommand("-r ", f.file)+"`")
 		default: // it may have the only copy of data
-			notes = append(notes, own+fmt.Sprintf("to add your files, which replace those of the same names, run `ciao compose cp %s %s`",
-				supply.Quoted(c.Shown(f.Path)+"/."), supply.Quoted(service+":"+target)))
+			notes = append(notes, own+"to add your files, which replace those of the same names, run `"+c.sendCommand(f.file)+"`")
 		}
 	}
 	return notes
@@ -232,28 +230,6 @@ func each(files []*file, command func(*file) string) string {
 		commands = append(commands, command(f))
 	}
 	return strings.Join(commands, " && ")
-}
-
-func (c *comparison) fetchCommand(f *file, suffix string) string {
-	service, target := c.Target(f.Path)
-	return "ciao compose cp " + supply.Quoted(service+":"+target) + " " + supply.Quoted(c.Shown(f.Path)+suffix)
-}
-
-func (c *comparison) sendCommand(f *file) string {
-	service, target := c.Target(f.Path)
-	return "ciao compose cp " + supply.Quoted(c.Shown(f.Path)) + " " + supply.Quoted(service+":"+target)
-}
-
-func (c *comparison) deleteCommand(files []*file) string {
-	var command, last string
-	for _, f := range files {
-		service, target := c.Target(f.Path)
-		if service != last {
-			command, last = command+" && ciao compose exec "+service+" rm", service
-		}
-		command += " " + supply.Quoted(target)
-	}
-	return strings.TrimPrefix(command, " && ")
 }
 
 // Shown returns the local path of a file, as the Compose file would have it.

@@ -91,8 +91,13 @@ func (v *volume) list(ctx context.Context) (files []foldersync.File) {
 			if found == maxStrangersOfAParent || len(files) == most || ctx.Err() != nil {
 				break
 			}
-			if name := path.Join(directory, child.Name()); v.entries[name] == nil && !v.mounted[name] && child.Name() != temporary {
-				f := foldersync.File{Path: name, Kind: kindOfMode(child.Type()), Has: foldersync.Unread, Empty: child.IsDir() && v.isEmpty(name)}
+			name := path.Join(directory, child.Name())
+			if v.entries[name] != nil || child.Name() == temporary {
+				continue
+			}
+			// A mere mount point is no file of a service.
+			f := foldersync.File{Path: name, Kind: kindOfMode(child.Type()), Has: foldersync.Unread, Empty: child.IsDir() && v.isEmpty(name)}
+			if !v.mounted[name] || child.IsDir() && !f.Empty {
 				files, found = append(files, f), found+1
 			}
 		}
