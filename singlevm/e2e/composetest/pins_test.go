@@ -19,6 +19,8 @@ volumes: {data: {}}
 services:
   web: {image: "${IMAGE}", init: true, command: sleep 1d, restart: always}
   db: {image: "${IMAGE}", init: true, command: sleep 1d, restart: always, volumes: ["data:/data"]}
+  migrate: {image: "${IMAGE}", command: "sh -c 'echo once >>/data/runs'", volumes: ["data:/data"]}
+  last: {image: "${IMAGE}", command: "true", depends_on: {migrate: {condition: service_completed_successfully}}}
 `
 
 // TestMovedTag uses three machines with their own engines. New instances prefer a machine that
@@ -87,17 +89,20 @@ func TestMovedTag(t *testing.T) {
 	m.push(t, tagged, 2)
 
 	t.Log("scaling")
-	run("ciao uncordon m3; shop compose up --scale web=2")
+	run("ciao uncordon m3; shop compose up --scale web=2 web")
 	runs("1 1 1")
 	_, err = try(servers[2], "docker images -q | grep -q .")
 	require.NoError(t, err)
 
-	t.Log("a failover and a restore")
-	run("ciao uncordon m1")
+	t.Log("a failover and a restore repeat no completed service")
+	const completed = `shop list instances -f '{{if eq .state "exited"}}{{.id}} {{.generation}}{{end}}' | sort`
+	before := run("ciao uncordon m1 >/dev/null; " + completed)
 	require.NoError(t, servers[1].PowerOff())
 	run(`until [ $(ciao show node m2 -f '{{.state}}') = missing ]; do sleep 1; done; ciao evacuate --lost --restore m2 --wait`)
 	runs("1 1 1")
-	run("shop exec shop-db-1 -- test -s /data/rows")
+	if data, after := run("shop exec shop-db-1 -- cat /data/rows /data/runs"), run(completed); data != "rows once" || after != before {
+		t.Errorf("the volume has %q; the completed instances were %q, and are %q", data, before, after)
+	}
 
 	t.Log("a deployment moves on, and a rollback returns")
 	run("shop compose up; shop compose pull; shop compose up")
