@@ -87,6 +87,33 @@ func TestComposeRestartsDependents(t *testing.T) {
 	says(t, 0, "compose up", `db +changed.*app +changed.*web +unchanged`)
 }
 
+// start, restart and exec are usually typed without the -f and --env-file of up.
+func TestComposeRestartKeepsTheDeployedPaths(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", `{secrets: {key: {file: "./key.${STAGE}"}},
+  services: {web: {image: web, secrets: [key], volumes: ["./conf.${STAGE}:/conf:ro"]}}}`)
+	write := func(name, text string) {
+		if err := os.WriteFile(inDirectory(t, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, text := range map[string]string{".env": "STAGE=dev", "prod.env": "STAGE=prod", "key.dev": "a", "key.prod": "b", "conf.dev": "c", "conf.prod": "d"} {
+		write(name, text)
+	}
+	const prod = "compose --env-file prod.env "
+	says(t, 0, prod+"up")
+	says(t, 0, "compose exec -T web hello", `^hello\n$`)
+	says(t, 0, "compose restart")
+	says(t, 0, prod+"up", `web +unchanged`)
+
+	write("conf.prod", "edited")
+	says(t, 0, "compose -p shop exec -T web hello", "have not reached web.*`ciao compose -p shop restart web`")
+	says(t, 0, "compose stop")
+	says(t, 0, "compose start", `web gets a new container`)
+	says(t, 0, prod+"up", `web +unchanged`)
+}
+
 func TestComposeLifecycle(t *testing.T) {
 	parallel(t)
 	a := apiservertest.NewCluster(t)

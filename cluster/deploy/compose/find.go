@@ -142,6 +142,8 @@ func (r *reader) text(path string, from place) (text string, at place, ok bool) 
 	switch r.reads++; {
 	case r.reads > maxReads || r.bytes > maxBytes:
 		err = fmt.Errorf("the project reads more than %d files or %d MiB; split it", maxReads, maxBytes>>20)
+	case r.options.stored[path] != nil:
+		data = r.options.stored[path]
 	case path == "-" && r.options.Stdin != nil:
 		at.file = "standard input"
 		data, err = config.ReadAll(at.file, r.options.Stdin)

@@ -27,6 +27,10 @@ type Options struct {
 	Stdin      io.Reader // for the file -
 	// Machine has the files; nil is the local one.
 	Machine machine.Machine
+
+	// stored has the files of a deployment by path; see AsDeployed. The content is nil if it must
+	// be read from the machine, because the source lacks it or a secret in it.
+	stored map[string][]byte
 }
 
 // Identity is a project's name and location.

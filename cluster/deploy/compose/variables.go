@@ -102,6 +102,11 @@ func (r *reader) noteUnset(at place, names []string) {
 // defaultEnvFile returns the .env of a directory, if it has one.
 func (r *reader) defaultEnvFile(dir string) []string {
 	path := filepath.Join(dir, ".env")
+	if _, deployed := r.options.stored[path]; deployed {
+		return []string{path}
+	} else if r.options.stored != nil {
+		return nil
+	}
 	if info, err := r.machine.Stat(path); err != nil || info.IsDir() { // a directory is a Python virtualenv
 		return nil
 	}

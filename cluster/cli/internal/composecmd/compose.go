@@ -198,7 +198,7 @@ func (m *composer) find(ctx context.Context, c *client.Client, id compose.Identi
 	if err != nil {
 		return nil, err
 	}
-	p, err := project.Find(ctx, c, id, m.verbosity.filter(printProjectEvents(log)))
+	p, err := project.Find(ctx, c, id, m.withOwnFlags(m.verbosity.filter(printProjectEvents(log))))
 	if err != nil {
 		return nil, err
 	}

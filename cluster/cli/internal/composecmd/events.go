@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
 	"github.com/ciaocloud/ciao/internal/hint"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/lists"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -32,6 +33,37 @@ type composePrinter struct {
 
 func printProjectEvents(log io.Writer) deploy.Observer {
 	return (&composePrinter{log: log, line: display.NewProgress(log), pulsed: time.Now(), others: display.Events(log)}).print
+}
+
+// bareCommand matches the start of an advised command that has no flags of its own for the project.
+var bareCommand = lazyregexp.New("((?:`|&& |\\| )ciao compose) ([a-z])")
+
+// withOwnFlags gives the commands in notes and warnings the flags that have selected this project.
+func (m *composer) withOwnFlags(next deploy.Observer) deploy.Observer {
+	var flags string
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				flags += " " + flag + " " + terminal.Quote(value)
+			}
+		}
+	}
+	add("-p", m.flags.Name)
+	add("-f", m.flags.Files...)
+	add("--env-file", m.flags.EnvFiles...)
+	add("--project-directory", m.flags.Directory)
+	replacement := "${1}" + strings.ReplaceAll(flags, "$", "$$") + " ${2}"
+	return func(event deploy.Event) {
+		switch e := event.(type) {
+		case deploy.Note:
+			e.Text = bareCommand.ReplaceAllString(e.Text, replacement)
+			event = e
+		case deploy.Warning:
+			e.Text = bareCommand.ReplaceAllString(e.Text, replacement)
+			event = e
+		}
+		next(event)
+	}
 }
 
 // withoutProgress drops the events about progress, and keeps notes and warnings.

@@ -3,7 +3,6 @@ package composecmd
 import (
 	"context"
 	"runtime"
-	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -25,7 +24,7 @@ func (m *composer) exec() *cli.Command {
 	var index int
 	var plain bool
 	var o remote.ExecOptions
-	var mounts project.Mounts
+	var line *cli.Context
 	return &cli.Command{
 		Name: "exec", ArgsUsage: "SERVICE COMMAND…", Usage: "Run a command in a service, and exit with its exit code",
 		UsageText:   "  ciao compose exec db psql -U postgres\n  ciao compose exec db psql -U postgres < dump.sql",
@@ -35,12 +34,7 @@ func (m *composer) exec() *cli.Command {
 			&cli.BoolFlag{Name: "no-tty", Aliases: []string{"T", "no-TTY"}, Destination: &plain, Usage: "allocate no terminal"},
 			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Value: true, Destination: &o.Input, Hidden: true}),
 		BashComplete: m.completeServices,
-		Before: func(run *cli.Context) error {
-			if !slices.Contains(m.flags.Files, "-") { // the input is the command's
-				mounts = m.mounts(run)
-			}
-			return nil
-		},
+		Before:       func(run *cli.Context) error { line = run; return nil },
 		Action: m.inProject(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) error {
 			i, err := p.Member(args[0], index)
 			if err != nil {
@@ -53,7 +47,7 @@ func (m *composer) exec() *cli.Command {
 			}
 			_, keyboard := terminal.Keyboard(streams.In)
 			o.TTY = !plain && keyboard && terminal.Interactive(streams.Out)
-			return p.Exec(ctx, i, mounts, func() error {
+			return p.Exec(ctx, i, m.mounts(line, p), func() error {
 				return m.Hint(ctx, p.Client, "instance", i.ID, remote.Exec(ctx, p.Client, i.ID, args[1:], o, streams))
 			})
 		}),

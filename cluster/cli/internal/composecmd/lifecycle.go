@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/cli/internal/display"
 	"github.com/ciaocloud/ciao/cluster/config"
@@ -98,19 +100,19 @@ func (m *composer) stop() *cli.Command {
 func (m *composer) start() *cli.Command {
 	var timeout time.Duration
 	flags := []cli.Flag{waitTimeoutFlag(&timeout)}
-	var mounts project.Mounts
+	var line *cli.Context
 	const usage = "Start stopped, failed or completed services, and wait for them"
 	command := m.onServices("start", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
-		return p.StartWith(ctx, selected, mounts, timeout)
+		return p.StartWith(ctx, selected, m.mounts(line, p), timeout)
 	})
-	command.Before = func(run *cli.Context) error { mounts = m.mounts(run); return nil }
+	command.Before = func(run *cli.Context) error { line = run; return nil }
 	return command
 }
 
 func (m *composer) restart() *cli.Command {
 	var o project.RestartOptions
 	var alone bool
-	var files *compose.Project // for their depends_on
+	var line *cli.Context
 	flags := []cli.Flag{
 		&cli.BoolFlag{Name: "no-deps", Destination: &alone, Usage: "leave out the dependents that have restart: true"},
 		&cli.BoolFlag{Name: "pull", Destination: &o.Pull, Usage: "pull the images again, and replace the instances"},
@@ -120,31 +122,39 @@ func (m *composer) restart() *cli.Command {
 	command := m.onExisting("restart", "Restart services with their current mounted files, and wait for them", flags,
 		func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 			o.Incidental, o.Supply.Progress, o.Supply.Meter = m.onlyName(), streams.Err, display.NewProgress(streams.Err)
-			return p.Restart(ctx, p.WithFollowers(selected, files), o)
+			if o.Load = m.mounts(line, p).Load; !alone && !m.onlyName() && line.Args().Present() {
+				selected = p.WithFollowers(selected, m.outline(line))
+			}
+			return p.Restart(ctx, selected, o)
 		})
 	command.Before = func(run *cli.Context) error {
 		if o.Pull && run.IsSet("timeout") {
 			return terminal.Usage("use either --pull or --timeout")
 		}
-		if o.Load = m.mounts(run).Load; !alone && !m.onlyName() && run.Args().Present() {
-			files = m.outline(run)
-		}
+		line = run
 		return nil
 	}
 	return command
 }
 
-// mounts returns the mounted files for a command that applies no Compose file. They count only in
-// the project's own directory, because another checkout may have older code.
-func (m *composer) mounts(run *cli.Context) project.Mounts {
+// mounts returns the mounted files for a command that applies no Compose file. The stored source
+// says which they are, because such a command usually lacks the -f and --env-file of up. They count
+// only in the project's own directory, because another checkout may have older code.
+func (m *composer) mounts(run *cli.Context, p *project.Project) project.Mounts {
 	log := terminal.StreamsOf(run).Err
 	mounts := project.Mounts{Incidental: true, Supply: supply.Options{Progress: log, Meter: display.NewProgress(log)}}
 	mounts.Load = func(services []string) (*compose.Project, error) {
 		options, err := m.options(run, services)
-		if err != nil {
+		if err != nil || p.Directory == "" {
 			return nil, err
 		}
-		options.NoDeps = true
+		options.NoDeps, options.Stdin = true, strings.NewReader("") // the input is the command's
+		switch deployed, err := p.Client.SourceFiles(run.Context, p.Name); {
+		case err == nil && deployed.Stored && deployed.Format == cluster.SourceCompose:
+			options = options.AsDeployed(deployed.Content, p.Directory)
+		case err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, errors.ErrUnsupported):
+			return nil, err
+		}
 		files, err := terminal.Interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 		if errors.Is(err, compose.ErrNoFile) {
 			return nil, nil

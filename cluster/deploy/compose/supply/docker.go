@@ -109,6 +109,7 @@ type localImage struct {
 	Config       map[string]any
 	RootFS       struct{ Layers []string }
 	Created      string
+	Metadata     struct{ LastTagTime string }
 
 	flags []string // select this variant of a multi-platform image
 }

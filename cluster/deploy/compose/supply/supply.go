@@ -65,7 +65,7 @@ type Supply struct {
 	hashes  map[string]string               // to record, by volume
 	fills   map[string][]foldersync.Version // the files that new volumes start with
 	uploads []*content                      // that differ from the cluster's
-	tags    map[string]string               // the ids of the user's images, by upload; see retagged
+	tags    map[string]tagState             // by upload
 }
 
 // Prepare builds, packs and checks, and changes nothing in the cluster. The client acts for one
@@ -99,7 +99,7 @@ func newSupply(c *client.Client, project *compose.Project, options Options) *Sup
 		options: options,
 		wanted:  map[string]bool{},
 		hashes:  map[string]string{},
-		tags:    map[string]string{},
+		tags:    map[string]tagState{},
 		fills:   map[string][]foldersync.Version{},
 	}
 }
