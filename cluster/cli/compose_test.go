@@ -114,6 +114,14 @@ func TestComposeRestartKeepsTheDeployedPaths(t *testing.T) {
 	says(t, 0, prod+"up", `web +unchanged`)
 }
 
+func TestComposeScalesAfterItsMigration(t *testing.T) {
+	parallel(t)
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", composeShop)
+	says(t, 0, "compose up")
+	says(t, 0, "compose up --scale web=2", `^(migrate: (starting|running)\n)*migrate: completed\n(web: [^\n]*\n)*SERVICE`, `migrate +started.*web +changed`)
+}
+
 func TestComposeLifecycle(t *testing.T) {
 	parallel(t)
 	a := apiservertest.NewCluster(t)

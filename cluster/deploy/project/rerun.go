@@ -52,9 +52,35 @@ func (p *Project) rerun(ctx context.Context, selected []api.Service, updates map
 func (w *watch) expectReruns(again reruns) {
 	for name, stopped := range again {
 		s, _ := w.before.Service(name)
-		w.goals[name].down = append(w.goals[name].down, stopped...)
-		w.show(s, starting, false) // it may complete before the first poll
+		if w.goals[name].down = append(w.goals[name].down, stopped...); stopped == nil && w.shown[name] == (status{}) {
+			w.show(s, starting, false) // it may complete before the first poll
+		}
 	}
+}
+
+// awaitRerunsBeforeScaling waits for the awaited services that run again, if up adds instances. The
+// controller holds an update for its dependencies, but not a higher count.
+func (u *upRun) awaitRerunsBeforeScaling(ctx context.Context) error {
+	grows := func(s api.Service) bool {
+		count := u.kept[s.Name]
+		if n := u.entryOf(s.Name); n >= 0 {
+			count = *u.project.Files.Services[n].Count
+		}
+		return count > s.Count && len(s.DependsOn) > 0
+	}
+	if u.Abort.Enabled() || !slices.ContainsFunc(u.before.Services, grows) {
+		return nil
+	}
+	w := newWatch(u.before)
+	for _, s := range where(u.before.Services, u.before.isAwaited) {
+		if stopped, reruns := u.reruns[s.Name]; reruns && stopped == nil {
+			w.expect(s.Name, s.Revision, false)
+			w.required = append(w.required, cluster.Dependency{Service: s.Name, Condition: cluster.UntilCompleted})
+		}
+	}
+	u.shown = w.shown
+	_, err := w.wait(ctx, u.Timeout)
+	return err
 }
 
 // rerunnable returns the services that up runs again if they have completed. A rollback runs only

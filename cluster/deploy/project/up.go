@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -134,6 +135,7 @@ type upRun struct {
 	rerooted  []string       // names of the services that Recreate updates
 	pulled    []string       // names of the services whose images nodes pull again
 	reruns    reruns
+	shown     map[string]status // by a wait before the last change
 	isolation isolation
 	begun     bool // the cluster may have been changed
 }
@@ -219,6 +221,7 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 // finish waits for the services, and deletes the resources that they no longer use.
 func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Supply) (Outcome, error) {
 	w := newWatch(u.before)
+	maps.Copy(w.shown, u.shown)
 	if u.task != nil {
 		w.required = u.task.entry.DependsOn
 	}
@@ -342,6 +345,9 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 		p.Supplied = suppliedResults(supplies)
 	}
 	if u.reruns, err = u.before.rerun(ctx, u.rerunnable(), effects(p)); err != nil {
+		return nil, err
+	}
+	if err := u.awaitRerunsBeforeScaling(ctx); err != nil {
 		return nil, err
 	}
 	if err := p.Apply(ctx); err != nil {

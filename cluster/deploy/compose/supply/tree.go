@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/internal/foldersync"
 	"github.com/ciaocloud/ciao/cluster/internal/imageupload"
 	"github.com/ciaocloud/ciao/cluster/internal/nouns"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -56,6 +57,10 @@ type entry struct {
 	header *tar.Header
 }
 
+// swapFile matches what Vim, Kate and Emacs create while a file is open. In a read-only folder, it
+// would replace the containers.
+var swapFile = lazyregexp.New(`(^|/)\.([^/]+\.(sw[nop]|kate-swp)|#[^/]+)$`)
+
 // scan follows a source that is a symbolic link, as a bind mount does, and no link inside it.
 func scan(ctx context.Context, m machine.Machine, source string, writable bool, most limits, points ...compose.MountPoint) (*tree, error) {
 	root, err := m.EvalSymlinks(source)
@@ -70,6 +75,9 @@ func scan(ctx context.Context, m machine.Machine, source string, writable bool, 
 			if d.IsDir() {
 				return fs.SkipDir
 			}
+			return nil
+		}
+		if !writable && err == nil && !d.IsDir() && swapFile.MatchString(name) {
 			return nil
 		}
 		var h *tar.Header

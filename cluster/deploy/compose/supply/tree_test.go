@@ -43,6 +43,17 @@ func packed(t *testing.T, source string) (lines []string, found *tree) {
 	}
 }
 
+func TestOpenFileDoesNotChangeAReadOnlyFolder(t *testing.T) {
+	root := t.TempDir()
+	for _, name := range []string{"a.sql", ".a.sql.swp", "d/.#a.sql"} {
+		write(t, root+"/"+name, "x")
+	}
+	found, err := scan(t.Context(), machine.Local(), root, false, ample)
+	if require.NoError(t, err); found.bytes != 1 {
+		t.Errorf("the folder has %v", found.entries)
+	}
+}
+
 func TestPack(t *testing.T) {
 	root, outside := t.TempDir(), t.TempDir()
 	secret := write(t, outside+"/secret", "secret")
