@@ -92,7 +92,7 @@ func TestComposeRestartKeepsTheDeployedPaths(t *testing.T) {
 	parallel(t)
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", `{secrets: {key: {file: "./key.${STAGE}"}},
-  services: {web: {image: web, secrets: [key], volumes: ["./conf.${STAGE}:/conf:ro"]}}}`)
+  services: {web: {image: web, secrets: [key], volumes: ["./conf.${STAGE}:/conf:ro"]}, other: {image: web}}}`)
 	write := func(name, text string) {
 		if err := os.WriteFile(inDirectory(t, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -105,6 +105,8 @@ func TestComposeRestartKeepsTheDeployedPaths(t *testing.T) {
 	says(t, 0, prod+"up")
 	says(t, 0, "compose exec -T web hello", `^hello\n$`)
 	says(t, 0, "compose restart")
+	says(t, 0, "compose up other")
+	says(t, 0, "compose restart", `web keeps its read-only mounts and secrets`)
 	says(t, 0, prod+"up", `web +unchanged`)
 
 	write("conf.prod", "edited")

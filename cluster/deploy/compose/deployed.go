@@ -2,11 +2,14 @@ package compose
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"fmt"
 	"path/filepath"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config/machine"
 )
 
 // AsDeployed returns the options that repeat a deployment in the project's directory on this
@@ -37,4 +40,25 @@ func (o Options) AsDeployed(stored cluster.SourceContent, directory string) Opti
 		deployed.Environ = append(deployed.Environ, name+"="+value)
 	}
 	return deployed
+}
+
+// recordMountSources adds the service to [Project.MountSources].
+func (s *service) recordMountSources() {
+	sum, name := sha256.New(), func(path string) string { return machine.NameIn(s.t.WorkingDir, path) }
+	for _, v := range s.Volumes {
+		if v.Type == types.VolumeTypeBind {
+			fmt.Fprintf(sum, "%q %q\n", name(v.Source), v.Target)
+		}
+	}
+	for _, use := range s.Secrets {
+		fmt.Fprintf(sum, "%q %q\n", use.Source, name(s.t.Secrets[use.Source].File))
+	}
+	for _, use := range s.Configs {
+		c := s.t.Configs[use.Source]
+		fmt.Fprintf(sum, "%q %q %q\n", use.Source, name(c.File), c.Content)
+	}
+	if s.t.out.MountSources == nil {
+		s.t.out.MountSources = map[string]string{}
+	}
+	s.t.out.MountSources[s.t.serviceNames[s.Name]] = fmt.Sprintf("%.16x", sum.Sum(nil))
 }

@@ -35,6 +35,7 @@ const (
 )
 
 func (s *service) mounts() {
+	s.recordMountSources()
 	for _, entry := range s.Tmpfs {
 		target, options, _ := strings.Cut(entry, ":")
 		s.addTmpfs(s.tmpfs(target, options), s.key.at("tmpfs", target))

@@ -60,6 +60,8 @@ type Project struct {
 	Platforms []Platform
 	// RestartsWith maps services to the dependencies that have `restart: true`, by cluster name.
 	RestartsWith map[string][]string
+	// MountSources has, by cluster name, a hash of where a service's mounts and secrets come from.
+	MountSources map[string]string
 	// FolderVolumes names the volumes that stand for mounted folders and files.
 	FolderVolumes []string
 	// Replaced maps the volumes whose place grants take to their paths.

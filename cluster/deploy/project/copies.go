@@ -2,6 +2,7 @@ package project
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,7 +29,10 @@ type renewal struct {
 
 // prepareRenewal compares the copies of services with the files, which may be nil.
 func (p *Project) prepareRenewal(ctx context.Context, files *compose.Project, some []api.Service, o supply.Options) (_ *renewal, err error) {
-	if some = where(some, p.mountsFiles); files == nil || len(some) == 0 {
+	if files == nil {
+		return nil, nil
+	}
+	if some = where(some, func(s api.Service) bool { return p.mountsFiles(s) && p.hasSourcesOf(files, s) }); len(some) == 0 {
 		return nil, nil
 	}
 	r := &renewal{Project: p, files: files}
@@ -56,6 +60,40 @@ func (p *Project) prepareRenewal(ctx context.Context, files *compose.Project, so
 		}
 	}
 	return r, nil
+}
+
+func sourcesKey(s api.Service) string {
+	return fmt.Sprintf("mounts/%.16x", sha256.Sum256([]byte(s.ID)))
+}
+
+// hasSourcesOf reports whether the files name the paths that a service was deployed with, as far as
+// this machine knows. They need not, after an up of only other services with other flags.
+func (p *Project) hasSourcesOf(files *compose.Project, s api.Service) bool {
+	deployed := string(files.Machine.Recall(sourcesKey(s)))
+	if deployed != "" && deployed != files.MountSources[s.Name] {
+		p.note("%s keeps its read-only mounts and secrets, because the last up has named other files for it; an up that includes it renews them", composeName(s))
+		return false
+	}
+	return true
+}
+
+// rememberSources records the paths that up has just deployed, for hasSourcesOf.
+func (u *upRun) rememberSources(ctx context.Context) {
+	now := u.before
+	if !u.project.MountsPaths && len(u.project.Secrets) == 0 {
+		return
+	}
+	if slices.ContainsFunc(u.project.Files.Services, func(s config.Service) bool { return !now.Has(s.Name) || includes(u.recreated, s.Name) }) {
+		var err error
+		if now, err = now.Refresh(ctx); err != nil {
+			return
+		}
+	}
+	for _, s := range where(now.Services, u.updates) {
+		if sources := u.project.MountSources[s.Name]; string(u.project.Machine.Recall(sourcesKey(s))) != sources {
+			u.project.Machine.Remember(sourcesKey(s), []byte(sources))
+		}
+	}
 }
 
 func (r *renewal) close() {

@@ -67,7 +67,7 @@ func (p *Project) sendFolders(ctx context.Context, selected []api.Service, m Mou
 		err = supply.SettleAsDeployed(ctx, p.Client, files)
 	}
 	if err != nil && ctx.Err() == nil {
-		p.warn("the services keep the mounted files of the last up: %v", err)
+		p.warn("no edits are sent until the next `ciao compose up`, because the files of the last one cannot be read: %v", err)
 	}
 	if err != nil || files == nil {
 		return nil, ctx.Err()

@@ -353,6 +353,7 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	if err := p.Apply(ctx); err != nil {
 		return nil, err
 	}
+	u.rememberSources(ctx)
 	if err := u.regroupBystanders(ctx); err != nil {
 		return nil, err
 	}

@@ -245,6 +245,7 @@ func TestFetch(t *testing.T) {
 		"what was there before":      {command: "echo s | tee a n", began: time.Minute, want: ".env=1 a=1 d/b=1", says: "web has written ./src/a, ./src/n"},
 		"the user has edited it too": {command: "echo s | tee a n", user: "echo 2 | tee a n", want: ".env=1 a=2 d/b=1 n=2", says: "web keeps /app/a"},
 		"a large file":               {command: "truncate -s 33M n", want: ".env=1 a=1 d/b=1", says: "`ciao compose cp web:/app/n ./src/n`"},
+		"an empty directory":         {start: repository + "; mkdir reports", command: "echo s >reports/n", want: ".env=1 a=1 d/b=1 reports/n=s"},
 		"a new database":             {command: "mkdir pg; echo s | tee pg/PG_VERSION pg/rows", want: ".env=1 a=1 d/b=1", says: "web has written ./src/pg"},
 		"links":                      {command: "ln -s /etc n; rm a; ln -s /etc/hostname a", want: ".env=1 a=1 d/b=1", says: "web has written ./src/a, ./src/n"},
 		"git's own files":            {command: "mkdir -p .git/hooks e/.GIT d/.Git.; echo s | tee .git/hooks/x e/.GIT/config d/.Git./config", want: ".env=1 a=1 d/b=1", says: "web has written"},

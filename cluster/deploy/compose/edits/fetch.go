@@ -20,7 +20,7 @@ import (
 
 // This file brings back the code that a command of the user's has written, such as a migration or
 // a lock file. Whoever can write to the volume chooses its names and content. So a file is created
-// only in a directory that git lists or that the fetch has created, and replaces only the version
+// only in a directory that the comparison has seen or the fetch has created, and replaces only the version
 // that was sent.
 
 // fetchMargin covers the time that a request takes to reach its node.
@@ -46,12 +46,12 @@ func (c *comparison) fetch(ctx context.Context) (fetched []string, err error) {
 	}
 	code, others := map[string]*file{}, map[string]*file{}
 	for _, f := range candidates {
-		switch {
+		switch parent := path.Dir(f.Path); {
 		case c.databases.Of(f.Path, true) != "":
-		case c.git.listed[path.Dir(f.Path)] != unlisted && !c.emptied:
-			code[f.Path] = f
 		case c.noGit != nil || c.emptied:
 			others[f.Path] = f
+		case c.git.listed[parent] != unlisted, f.local == nil && c.file(parent).isDirectory():
+			code[f.Path] = f
 		}
 	}
 	changed, err := c.askForChanged(ctx, slices.Sorted(maps.Keys(others)), 0)
