@@ -177,7 +177,7 @@ secrets: {key: {environment: SHOP_KEY}, cert: {file: cert.pem}}
 	says(t, 0, "compose restart proxy") // without an edit, it keeps its container
 	says(t, 0, "show instance shop-proxy-1 -f {{.id}}", before)
 	require.NoError(t, os.Remove(inDirectory(t, "cert.pem")))
-	says(t, 0, "compose restart tls", `warning: the services keep the mounted files.*cert.pem`)
+	says(t, 0, "compose restart tls", `warning: no edits are sent.*cert.pem`)
 }
 
 func TestComposeNamesTheRemedyForALostVolume(t *testing.T) {
