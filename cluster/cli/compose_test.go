@@ -85,6 +85,9 @@ func TestComposeRestartsDependents(t *testing.T) {
 	says(t, 0, "compose up", `app +unchanged`)
 	rewrite(t, file, "db:1", "db:2")
 	says(t, 0, "compose up", `db +changed.*app +changed.*web +unchanged`)
+	says(t, 0, "compose rm -sf app")
+	says(t, 0, "compose stop")
+	says(t, 4, "compose start", `db: running\n.*web depends on app, which has no container`)
 }
 
 // start, restart and exec are usually typed without the -f and --env-file of up.

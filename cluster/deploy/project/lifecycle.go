@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -24,7 +25,7 @@ func (p *Project) Start(ctx context.Context, selected []api.Service, timeout tim
 // dependencies, with the current content of their mounts, and waits until they are up. A timeout of
 // zero waits for as long as they make progress.
 func (p *Project) StartWith(ctx context.Context, selected []api.Service, mounts Mounts, timeout time.Duration) error {
-	selected = p.withDependencies(selected)
+	selected, unstartable := p.startable(p.withDependencies(selected))
 	if err := p.checkReachable(ctx, func(v api.Volume) bool { return p.mountedBy(selected, v) }); err != nil {
 		return err
 	}
@@ -52,7 +53,21 @@ func (p *Project) StartWith(ctx context.Context, selected []api.Service, mounts 
 	}
 	w.expectReruns(reruns)
 	_, err = w.wait(ctx, timeout)
-	return err
+	return cmp.Or(err, unstartable)
+}
+
+// startable leaves out the Compose services that need a dependency which has been removed, as
+// Docker does. The error names the first.
+func (p *Project) startable(selected []api.Service) (all []api.Service, err error) {
+	for _, s := range where(p.Services, func(s api.Service) bool { return includes(selected, s.Name) }) {
+		at := slices.IndexFunc(s.DependsOn, func(d cluster.Dependency) bool { return !d.Optional && !includes(all, d.Service) })
+		if at < 0 || !IsCompose(s) {
+			all = append(all, s)
+		} else if err == nil {
+			err = conflict("%s depends on %s, which has no container; `ciao compose up` creates it", composeName(s), strings.TrimPrefix(s.DependsOn[at].Service, p.Name+"-"))
+		}
+	}
+	return all, err
 }
 
 // serves reports whether a service has an instance that runs.
