@@ -20,8 +20,8 @@ import (
 
 // This file brings back the code that a command of the user's has written, such as a migration or
 // a lock file. Whoever can write to the volume chooses its names and content. So a file is created
-// only in a directory that the comparison has seen or the fetch has created, and replaces only the version
-// that was sent.
+// only in a directory that the comparison has seen or the fetch has created, and replaces only the
+// version that was sent.
 
 // fetchMargin covers the time that a request takes to reach its node.
 const fetchMargin = time.Second
