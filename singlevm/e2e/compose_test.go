@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -60,10 +61,11 @@ func TestMachineCompose(t *testing.T) {
 	}
 	s.passed("up")
 
-	before := s.generations()
+	// A second up only runs the migration again.
+	before := regexp.MustCompile(`(east-migrate-1 \S+) 1`).ReplaceAllString(s.generations(), "$1 2")
 	projects[0].compose("up", "-d")
 	if after := s.generations(); after != before {
-		t.Errorf("a second up changed the instances from\n%s\nto\n%s", before, after)
+		t.Errorf("after a second up, the instances are\n%s\nwant\n%s", after, before)
 	}
 
 	for _, p := range projects {
