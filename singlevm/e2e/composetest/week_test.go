@@ -239,9 +239,10 @@ func TestRollbackOfARebuiltTag(t *testing.T) {
 
 	deploy(3)
 	w.edit("docker image prune -f")
-	if got := w.run("", "rollback", "--yes"); got.code != 4 || !strings.Contains(got.errors, "cannot get the earlier one") {
+	if got := w.run("", "rollback", "--yes"); got.code != 4 || !strings.Contains(got.errors, "is not on this node") {
 		t.Errorf("a rollback to an image that was pruned: %+v", got)
 	}
+	w.shows("web-1", "cat image", "release-3")
 }
 
 // TestAdviceWithoutAContainer follows the notes of a project that only has one-off containers.
