@@ -45,10 +45,11 @@ func BenchmarkCompose(b *testing.B) {
 	for b.Loop() {
 		ours, again := seconds(ciao, "up"), seconds(ciao, "up")
 		seconds(ciao, "down", "-v")
-		theirs := seconds(peer, "up", "--wait")
+		theirs, theirsAgain := seconds(peer, "up", "--wait"), seconds(peer, "up", "--wait")
 		seconds(peer, "down", "-v")
 		took.add("up-s", ours)
 		took.add("second-up-s", again)
+		took.add("second-up-x-of-docker", again/theirsAgain) // both run the migration again
 		took.add("docker-s", theirs)
 		took.add("x-of-docker", ours/theirs)
 	}
