@@ -15,7 +15,7 @@ import (
 )
 
 // Small files, read-only folders and secrets are copies that belong to a service's revision, so
-// that a rollback or a failover has the same ones. An edit reaches a container when that starts.
+// that a rollback or a failover has the same ones. An edit needs a new container.
 
 // renewal gives services the current content of their copies, and no edit of the Compose files. A
 // nil renewal changes nothing.
@@ -27,7 +27,8 @@ type renewal struct {
 	rotated  []api.Service // whose secrets differ
 }
 
-// prepareRenewal compares the copies of services with the files, which may be nil.
+// prepareRenewal finds the services whose read-only mounts or secrets the user has edited. It
+// returns nil if files is nil.
 func (p *Project) prepareRenewal(ctx context.Context, files *compose.Project, some []api.Service, o supply.Options) (_ *renewal, err error) {
 	if files == nil {
 		return nil, nil
@@ -102,17 +103,6 @@ func (r *renewal) close() {
 	}
 }
 
-// effects returns the least that apply does to the instances of each service that it updates.
-func (r *renewal) effects() map[string]cluster.Effect {
-	all := map[string]cluster.Effect{}
-	if r != nil {
-		for _, s := range slices.Concat(r.edited, r.rotated) {
-			all[s.Name] = cluster.EffectRestart
-		}
-	}
-	return all
-}
-
 // apply sends the copies, and returns the updates that this has caused, by service name. started
 // are all the services that the command starts.
 func (r *renewal) apply(ctx context.Context, started []api.Service, force bool) (map[string]api.Applied, error) {
@@ -126,13 +116,6 @@ func (r *renewal) apply(ctx context.Context, started []api.Service, force bool) 
 		return nil, err
 	}
 	updated := map[string]api.Applied{}
-	for _, s := range r.rotated {
-		now, err := r.Client.Service(ctx, s.ID)
-		if err != nil {
-			return nil, err
-		}
-		updated[s.Name] = api.Applied{Revision: now.Revision}
-	}
 	for _, s := range r.edited {
 		w, _ := withCurrentFiles(r.Workloads[s.Workload], r.files)
 		s.DependsOn = r.withoutBlockers(s, started) // the next up restores them
@@ -150,7 +133,7 @@ func (r *renewal) apply(ctx context.Context, started []api.Service, force bool) 
 	return updated, nil
 }
 
-// warnOfOldCopies names the services that keep running without the user's edits of their copies.
+// warnOfOldCopies names the services that lack the user's edits of read-only mounts or secrets.
 func (p *Project) warnOfOldCopies(ctx context.Context, files *compose.Project, running []api.Service) {
 	r, _ := p.prepareRenewal(ctx, files, running, supply.Options{DryRun: true}) // up and restart report a problem
 	if r == nil {
@@ -158,7 +141,7 @@ func (p *Project) warnOfOldCopies(ctx context.Context, files *compose.Project, r
 	}
 	defer r.close()
 	if names := namesOf(slices.Concat(r.edited, r.rotated), composeName); len(names) > 0 {
-		p.warn("your edits of read-only mounts or secrets have not reached %s, because a container gets those when it starts; run `ciao compose restart %s`",
+		p.warn("your edits of read-only mounts or secrets have not reached %s, because they need a new container, which keeps only the files in its volumes; run `ciao compose restart %s`",
 			strings.Join(names, ", "), strings.Join(names, " "))
 	}
 }

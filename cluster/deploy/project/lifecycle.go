@@ -22,8 +22,8 @@ func (p *Project) Start(ctx context.Context, selected []api.Service, timeout tim
 }
 
 // StartWith starts the stopped, failed and completed instances of services and of their
-// dependencies, with the current content of their mounts, and waits until they are up. A timeout of
-// zero waits for as long as they make progress.
+// dependencies, with the current files of writable folders, and waits until they are up. A timeout
+// of zero waits for as long as they make progress.
 func (p *Project) StartWith(ctx context.Context, selected []api.Service, mounts Mounts, timeout time.Duration) error {
 	selected, unstartable := p.startable(p.withDependencies(selected))
 	if err := p.checkReachable(ctx, func(v api.Volume) bool { return p.mountedBy(selected, v) }); err != nil {
@@ -33,23 +33,14 @@ func (p *Project) StartWith(ctx context.Context, selected []api.Service, mounts 
 	if err != nil {
 		return err
 	}
-	p.warnOfOldCopies(ctx, files, where(selected, p.serves))
-	renewal, err := p.prepareRenewal(ctx, files, where(selected, func(s api.Service) bool { return !p.serves(s) }), mounts.Supply)
-	if err != nil {
-		return err
-	}
-	defer renewal.close()
-	reruns, err := p.rerun(ctx, where(selected, IsCompose), renewal.effects())
-	if err != nil {
-		return err
-	}
-	updated, err := renewal.apply(ctx, selected, false)
+	p.warnOfOldCopies(ctx, files, selected) // a new container would lose the stopped one's files
+	reruns, err := p.rerun(ctx, where(selected, IsCompose), nil)
 	if err != nil {
 		return err
 	}
 	w := newWatch(p)
 	for _, s := range selected {
-		w.expect(s.Name, cmp.Or(updated[s.Name].Revision, s.Revision), updated[s.Name].Effect == cluster.EffectReplace)
+		w.expect(s.Name, s.Revision, false)
 	}
 	w.expectReruns(reruns)
 	_, err = w.wait(ctx, timeout)

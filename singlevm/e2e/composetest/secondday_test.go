@@ -305,7 +305,7 @@ func (s *shop) play(args []string, task ...string) {
 			delete(s.lasting, oldCode)
 		}
 		recreates := command == "restart" || command == "up" && !slices.Contains(args, "--no-recreate")
-		if proxy && s.lasting[oldConf] && (recreates || !proxyRan) {
+		if proxy && s.lasting[oldConf] && (recreates || command == "up" && !proxyRan) {
 			delete(s.lasting, oldConf)
 			s.once = append(s.once, excuse{readOnlyMounts, `^proxy-\d+ started$`})
 		}

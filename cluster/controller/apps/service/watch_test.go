@@ -132,7 +132,7 @@ func TestWatchDelaysNeitherInstancesNorDependents(t *testing.T) {
 	}
 }
 
-// A crash may have happened while no controller could hear of it.
+// A new leader repeats the watch, because a crash during the failover may not be reported yet.
 func TestNewLeaderWatchesAgain(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deploy(complete, container("v1", stopFirst), 1, fromCompose)

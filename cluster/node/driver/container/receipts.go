@@ -9,9 +9,9 @@ import (
 	"github.com/docker/docker/api/types/image"
 )
 
-// A local image loses its name when its tag is built again, and an image without a name is private.
-// So that a service can roll back to it, its container leaves a receipt: a mark that says that the
-// tenant has run the image. A receipt does not keep the image from being pruned.
+// Rebuilding a local tag leaves the old image dangling, and tenants may not use dangling images. To
+// allow a rollback, a removed container leaves a receipt: an empty image whose tag records that the
+// tenant has run the old image. A receipt does not keep the image from being pruned.
 
 func (s *imageStore) receiptPrefix() string { return markRepository(s.config.Cluster) + ":ran-" }
 
