@@ -164,18 +164,13 @@ secrets: {key: {environment: SHOP_KEY}, cert: {file: cert.pem}}
 
 	before := works(t, "show", "instance", "shop-site-1", "-f", "{{.id}}")
 	says(t, 0, "compose restart site tls")
-	if works(t, "show", "instance", "shop-site-1", "-f", "{{.id}}") == before {
-		t.Error("site has kept its copy of the folder")
-	}
+	says(t, 0, "show instance shop-site-1 -f {{.id}}", before) // it keeps its own files
 	rewrite(t, text)
 	setenv(t, "SHOP_KEY", "one")
 	if plan := works(t, "compose", "up", "--dry-run"); strings.Contains(plan, "outdated") {
 		t.Errorf("restart has not sent everything:\n%s", plan)
 	}
 
-	before = works(t, "show", "instance", "shop-proxy-1", "-f", "{{.id}}")
-	says(t, 0, "compose restart proxy") // without an edit, it keeps its container
-	says(t, 0, "show instance shop-proxy-1 -f {{.id}}", before)
 	require.NoError(t, os.Remove(inDirectory(t, "cert.pem")))
 	says(t, 0, "compose restart tls", `warning: no edits are sent.*cert.pem`)
 }

@@ -116,7 +116,7 @@ func TestComposeRestartKeepsTheDeployedPaths(t *testing.T) {
 	says(t, 0, "compose -p shop exec -T web hello", "have not reached web.*`ciao compose -p shop restart web`")
 	says(t, 0, "compose stop")
 	says(t, 0, "compose start", `have not reached web`)
-	says(t, 0, "compose restart", `web gets a new container`)
+	says(t, 0, "compose restart")
 	says(t, 0, prod+"up", `web +unchanged`)
 }
 

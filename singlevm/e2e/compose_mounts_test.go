@@ -52,6 +52,10 @@ func TestMachineComposeMounts(t *testing.T) {
 	write("state.json", "")
 	p.compose("up")
 	prints("many", "cat /m/*/file | wc -c", "64")
+	prints("many", "echo kept > /own", "")
+	write("many/7/file", "edited")
+	p.compose("restart", "many")
+	prints("many", "cat /own /m/7/file", "kept edited")
 	prints("app", "echo rows > /data/table; echo state > /state.json", "")
 	prints("backup", "cat /src/var/data/table /src/state.json; ping -c 1 app > /dev/null && echo reached", "rows state reached")
 	if logs := s.ciao("compose", "-p", p.name, "logs", "app"); !strings.Contains(logs, "# ") && !strings.HasSuffix(logs, "#") {

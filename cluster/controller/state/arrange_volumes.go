@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state/quota"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 )
 
@@ -44,6 +45,17 @@ func (s Site) arrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Ins
 	mounted := MountsOf(tx, i.ID)
 	places := map[string][]cluster.VolumePlace{} // by id
 	var added []cluster.Volume
+	// New copies may use the quota of the outdated ones, which stay charged until they are deleted.
+	_, outdated := exchangedCopies(mounted, t.volumes)
+	credit := func(u cluster.Usage) error {
+		if u == (cluster.Usage{}) { // a write of the usage row would conflict with other transactions
+			return nil
+		}
+		return GiveBack(tx, i.Tenant, u)
+	}
+	if err := credit(outdated); err != nil {
+		return err
+	}
 	for _, v := range t.volumes {
 		at := slices.IndexFunc(mounted, func(h Mount) bool {
 			return h.Volume.Ephemeral && places[h.Volume.ID] == nil && copiedImage(h.Volume) == copiedImage(v)
@@ -59,6 +71,9 @@ func (s Site) arrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Ins
 			return err
 		}
 		added = append(added, v)
+	}
+	if err := credit(quota.Sub(cluster.Usage{}, outdated)); err != nil {
+		return err
 	}
 	for _, one := range t.attached {
 		v, err := Volumes.Find(tx, i.Tenant, one.Volume)
@@ -94,6 +109,25 @@ func copiedImage(v cluster.Volume) string {
 		return ""
 	}
 	return v.Image.Digest
+}
+
+// exchangedCopies returns the usage of the read-only copies that an instance lacks, and of those
+// that it no longer needs.
+func exchangedCopies(mounted []Mount, wanted []cluster.Volume) (lacking, outdated cluster.Usage) {
+	var has, lacks []cluster.Volume
+	for _, m := range mounted {
+		if copiedImage(m.Volume) != "" {
+			has = append(has, m.Volume)
+		}
+	}
+	for _, v := range wanted {
+		if at := slices.IndexFunc(has, func(h cluster.Volume) bool { return copiedImage(h) == copiedImage(v) }); at >= 0 {
+			has = slices.Delete(has, at, at+1)
+		} else if copiedImage(v) != "" {
+			lacks = append(lacks, v)
+		}
+	}
+	return VolumesUsage(lacks, 1), VolumesUsage(has, 1)
 }
 
 // moveOrDetach gives a volume of an instance its new places, and detaches it if there are none.

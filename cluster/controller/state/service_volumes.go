@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state/quota"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/internal/volumename"
 	"github.com/ciaocloud/ciao/internal/sorting"
@@ -144,10 +145,10 @@ func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []
 			return usage, err
 		}
 	}
-	filled, staying := map[int]bool{}, map[int]string{}
+	filled := map[int]string{} // with the instance's id
 	for i := range Instances.By(r, ByService, service.ID) {
-		if filled[i.Number] = true; i.ImageVolumes == cluster.HasImageVolumes {
-			staying[i.Number] = i.ID
+		if !i.Retired || filled[i.Number] == "" {
+			filled[i.Number] = i.ID
 		}
 	}
 	for _, number := range numbers {
@@ -155,11 +156,12 @@ func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []
 		if err != nil {
 			return usage, err
 		}
+		if id := filled[number]; id != "" { // it gets larger copies only after it has stopped
+			growth := positive(quota.Sub(exchangedCopies(MountsOf(r, id), t.volumes)))
+			usage.Volumes, usage.DiskMiB = usage.Volumes+growth.Volumes, usage.DiskMiB+growth.DiskMiB
+		}
 		for _, v := range t.volumes {
-			// An instance that keeps its VOLUME data gets a new copy before its old one is gone.
-			has := func(m Mount) bool { return copiedImage(m.Volume) == copiedImage(v) }
-			recopied := staying[number] != "" && copiedImage(v) != "" && !slices.ContainsFunc(MountsOf(r, staying[number]), has)
-			if !v.Ephemeral || !filled[number] || recopied {
+			if !v.Ephemeral || filled[number] == "" {
 				usage.Volumes, usage.DiskMiB = usage.Volumes+1, usage.DiskMiB+v.SizeMiB
 			}
 		}

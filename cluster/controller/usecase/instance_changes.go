@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/apps/service"
 	"github.com/ciaocloud/ciao/cluster/controller/nodes/lostnode"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/store"
@@ -17,6 +18,9 @@ import (
 // any-node`, elsewhere if that node is missing. An active one is left alone.
 func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
 	return c.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, now time.Time) error {
+		if service.LeaveStartToService(tx, i) {
+			return nil
+		}
 		if err := state.PutEvent(tx, lostnode.EmptyStartEvent(tx, *i)); err != nil {
 			return err
 		}
@@ -30,11 +34,11 @@ func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match
 			return err
 		}
 		if interrupted {
-			service, err := state.Services.Get(tx, i.Service)
+			s, err := state.Services.Get(tx, i.Service)
 			if err != nil {
 				return err
 			}
-			if err := c.site.ArrangeVolumes(tx, service, i); err != nil {
+			if err := c.site.ArrangeVolumes(tx, s, i); err != nil {
 				return err
 			}
 		}

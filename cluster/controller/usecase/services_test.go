@@ -18,17 +18,7 @@ import (
 // every change of the store. The fake CNCIs do not probe, so it records their verdicts itself.
 func (w *world) rollOut(spec cluster.WorkloadSpec, each func()) {
 	w.t.Helper()
-	recipe, err := w.c.NewWorkload(w.tenant.ID, WorkloadRequest{Name: "shop", Spec: spec})
-	if err == nil {
-		err = w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error {
-			_, err := service.Put(tx, w.c.site, service.Request{
-				Tenant: w.tenant.ID, Name: "shop", Workload: "shop", Recipe: &recipe,
-				Spec: cluster.ServiceSpec{Count: 2, Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}},
-			})
-			return err
-		})
-	}
-	require.NoError(w.t, err)
+	require.NoError(w.t, w.putShop(spec))
 	var seen store.Revision
 	w.until("the update is complete", func() bool {
 		if now := w.db.Latest().Revision(); now != seen {
@@ -40,6 +30,21 @@ func (w *world) rollOut(spec cluster.WorkloadSpec, each func()) {
 		}
 		s, _ := state.Services.Find(w.db.Latest(), w.tenant.ID, "shop")
 		return s.Rollout.State == cluster.RolloutComplete && service.StatusOf(w.db.Latest(), s).Settled && len(w.instances()) == 2 && w.fake.live() == 2
+	})
+}
+
+// putShop requests two instances of a workload.
+func (w *world) putShop(spec cluster.WorkloadSpec) error {
+	recipe, err := w.c.NewWorkload(w.tenant.ID, WorkloadRequest{Name: "shop", Spec: spec})
+	if err != nil {
+		return err
+	}
+	return w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error {
+		_, err := service.Put(tx, w.c.site, service.Request{
+			Tenant: w.tenant.ID, Name: "shop", Workload: "shop", Recipe: &recipe,
+			Spec: cluster.ServiceSpec{Count: 2, Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}},
+		})
+		return err
 	})
 }
 

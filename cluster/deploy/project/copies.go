@@ -15,7 +15,7 @@ import (
 )
 
 // Small files, read-only folders and secrets are copies that belong to a service's revision, so
-// that a rollback or a failover has the same ones. An edit needs a new container.
+// that a rollback or a failover has the same ones. An edit needs a restart.
 
 // renewal gives services the current content of their copies, and no edit of the Compose files. A
 // nil renewal changes nothing.
@@ -126,7 +126,7 @@ func (r *renewal) apply(ctx context.Context, started []api.Service, force bool) 
 		if err != nil {
 			return nil, fmt.Errorf("send the mounted files of %s: %w", composeName(s), err)
 		}
-		if updated[s.Name].Effect == cluster.EffectReplace {
+		if updated[s.Name].Effect == cluster.EffectReplace { // only controllers before 0.7 do that
 			r.note("%s gets a new container with your edits of its read-only mounts; it keeps only the files in its volumes", composeName(s))
 		}
 	}
@@ -141,7 +141,7 @@ func (p *Project) warnOfOldCopies(ctx context.Context, files *compose.Project, r
 	}
 	defer r.close()
 	if names := namesOf(slices.Concat(r.edited, r.rotated), composeName); len(names) > 0 {
-		p.warn("your edits of read-only mounts or secrets have not reached %s, because they need a new container, which keeps only the files in its volumes; run `ciao compose restart %s`",
+		p.warn("your edits of read-only mounts or secrets have not reached %s, because they need a restart; run `ciao compose restart %s`",
 			strings.Join(names, ", "), strings.Join(names, " "))
 	}
 }

@@ -33,14 +33,14 @@ func (p *Project) StartWith(ctx context.Context, selected []api.Service, mounts 
 	if err != nil {
 		return err
 	}
-	p.warnOfOldCopies(ctx, files, selected) // a new container would lose the stopped one's files
+	p.warnOfOldCopies(ctx, files, selected)
 	reruns, err := p.rerun(ctx, where(selected, IsCompose), nil)
 	if err != nil {
 		return err
 	}
 	w := newWatch(p)
 	for _, s := range selected {
-		w.expect(s.Name, s.Revision, false)
+		w.expect(s.Name, s.Revision, cluster.EffectNone)
 	}
 	w.expectReruns(reruns)
 	_, err = w.wait(ctx, timeout)
@@ -72,7 +72,7 @@ func (p *Project) StartStopped(ctx context.Context, plan *deploy.Plan) error {
 	w, stopped := newWatch(p), false
 	for _, step := range plan.ServiceSteps() {
 		if p.Has(step.Name) { // an entry may name another project
-			w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
+			w.expect(step.Name, step.Revision, step.Effect)
 			stopped = stopped || slices.ContainsFunc(w.goals[step.Name].down, func(i api.Instance) bool { return i.Desired == cluster.WantStopped })
 		}
 	}

@@ -32,7 +32,7 @@ func (p *Project) rerun(ctx context.Context, selected []api.Service, updates map
 	}
 	for _, s := range where(p.Services, func(s api.Service) bool { return includes(selected, s.Name) && p.hasCompleted(s) }) {
 		effect, updated := updates[s.Name]
-		if effect == cluster.EffectRestart || effect == cluster.EffectReplace { // the update runs it
+		if takesDown(effect) { // the update runs it
 			continue
 		}
 		finished, act := where(p.Instances[s.Name], completed), p.Client.StartInstance
@@ -74,7 +74,7 @@ func (u *upRun) awaitRerunsBeforeScaling(ctx context.Context) error {
 	w := newWatch(u.before)
 	for _, s := range where(u.before.Services, u.before.isAwaited) {
 		if stopped, reruns := u.reruns[s.Name]; reruns && stopped == nil {
-			w.expect(s.Name, s.Revision, false)
+			w.expect(s.Name, s.Revision, cluster.EffectNone)
 			w.required = append(w.required, cluster.Dependency{Service: s.Name, Condition: cluster.UntilCompleted})
 		}
 	}

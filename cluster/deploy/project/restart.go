@@ -48,7 +48,7 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 	for _, s := range selected {
 		applied := updated[s.Name]
 		switch {
-		case !o.Pull && (applied.Effect == cluster.EffectReplace || applied.Effect == cluster.EffectRestart):
+		case !o.Pull && takesDown(applied.Effect):
 			if o.Grace != nil {
 				p.note("%s is updated for its edited files, so its stop_grace_period applies instead of --timeout", composeName(s))
 			}
@@ -64,7 +64,7 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 			}
 			applied.Revision = restarted.Revision
 		}
-		w.expect(s.Name, applied.Revision, applied.Effect == cluster.EffectReplace)
+		w.expect(s.Name, applied.Revision, applied.Effect)
 		// Without this, a restart that finishes before the first poll reports nothing.
 		w.show(s, status{"restarting", recurring}, false)
 	}
@@ -92,13 +92,13 @@ func (u *upRun) restartFollowers(ctx context.Context, plan *deploy.Plan, w *watc
 	var restarted []string
 	for _, step := range plan.ServiceSteps() {
 		switch s, _ := u.before.Service(step.Name); {
-		case step.Effect == cluster.EffectReplace, step.Effect == cluster.EffectRestart:
+		case takesDown(step.Effect):
 		case u.before.serves(s) && follows(u.project, s, restarted):
 			now, err := u.client.RestartService(ctx, s.ID, api.RestartService{})
 			if err != nil {
 				return fmt.Errorf("restart %s: %w", composeName(s), err)
 			}
-			w.expect(s.Name, now.Revision, false)
+			w.expect(s.Name, now.Revision, cluster.EffectNone)
 		default:
 			continue
 		}
@@ -114,7 +114,7 @@ func (p *Project) withoutBlockers(s api.Service, restarted []api.Service) []clus
 
 // restartInstances stops all instances of a service, and registers them with w for a restart.
 func (p *Project) restartInstances(ctx context.Context, s api.Service, w *watch, grace *time.Duration) error {
-	w.expect(s.Name, s.Revision, false)
+	w.expect(s.Name, s.Revision, cluster.EffectNone)
 	w.goals[s.Name].down = p.Instances[s.Name]
 	w.show(s, status{"restarting", recurring}, false)
 	return p.stop(ctx, []api.Service{s}, stopOptions{again: true, grace: grace})

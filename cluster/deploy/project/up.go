@@ -226,7 +226,7 @@ func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 		w.required = u.task.entry.DependsOn
 	}
 	for _, step := range p.ServiceSteps() {
-		w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
+		w.expect(step.Name, step.Revision, step.Effect)
 	}
 	if err := u.restartFollowers(ctx, p, w); err != nil {
 		return Outcome{}, err

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
@@ -37,7 +38,7 @@ func (u *upRun) scaleKept(ctx context.Context, w *watch) error {
 				return fmt.Errorf("scale %s: %w", composeName(s), err)
 			}
 		}
-		w.expect(s.Name, s.Revision, false)
+		w.expect(s.Name, s.Revision, cluster.EffectNone)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ type watch struct {
 type serviceGoal struct {
 	revision uint64
 	checked  uint64         // the latest revision that is known not to supersede it
-	replaces bool           // its revision needs new instances
+	effect   cluster.Effect // of the update to that revision
 	down     []api.Instance // still to be started
 	halted   bool           // its update is still to be resumed
 }
@@ -57,9 +57,14 @@ func newWatch(before *Project) *watch {
 }
 
 // expect adds a service and the revision that it must reach.
-func (w *watch) expect(name string, revision uint64, replaces bool) {
+func (w *watch) expect(name string, revision uint64, effect cluster.Effect) {
 	s, _ := w.before.Service(name)
-	w.goals[name] = &serviceGoal{revision: revision, replaces: replaces, down: w.before.idle(s), halted: halted(s) && s.Revision == revision}
+	w.goals[name] = &serviceGoal{revision: revision, effect: effect, down: w.before.idle(s), halted: halted(s) && s.Revision == revision}
+}
+
+// takesDown reports whether an update with this effect restarts or replaces the instances.
+func takesDown(effect cluster.Effect) bool {
+	return effect == cluster.EffectRestart || effect == cluster.EffectReplace
 }
 
 func halted(s api.Service) bool { return s.State == api.ServicePaused || s.State == api.ServiceFailed }
@@ -177,7 +182,7 @@ func (g *serviceGoal) revive(ctx context.Context, now *Project, s api.Service) (
 				i.Reason = fmt.Sprintf("its data was lost with its node. %s (`%s`); `ciao start instance %s` starts it empty", c.Next.Advice, c.Next.Command, i.Name)
 			}
 			return fmt.Errorf("start %s: %w", composeName(s), conflict("instance %s is stopped: %s", i.Name, i.Reason))
-		case i.Desired == cluster.WantActive && g.replaces: // the update deletes it
+		case i.Desired == cluster.WantActive && takesDown(g.effect):
 		case i.Desired == cluster.WantActive && crashing(i): // cuts its restart backoff short
 			_, err = c.StopInstance(ctx, i.ID)
 			waiting = append(waiting, was)
@@ -187,7 +192,7 @@ func (g *serviceGoal) revive(ctx context.Context, now *Project, s api.Service) (
 			}
 		case i.Desired == cluster.WantStopped && i.State != cluster.Stopped && i.State != cluster.Failed:
 			waiting = append(waiting, was)
-		case g.replaces && i.Revision != s.Revision && !i.OnlyCopy: // it must not run its old revision once more
+		case g.effect == cluster.EffectReplace && i.Revision != s.Revision && !i.OnlyCopy: // it must not run its old revision once more
 			_, err = c.DeleteInstance(ctx, i.ID)
 		default:
 			_, err = c.StartInstance(ctx, i.ID)

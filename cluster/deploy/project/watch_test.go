@@ -21,7 +21,7 @@ func TestCrashLoopIsNoSuccess(t *testing.T) {
 	app := api.Service{Name: "app", State: api.ServiceReady, Count: 1, Ready: 1}
 	p := &Project{Services: []api.Service{app}, Instances: map[string][]api.Instance{}}
 	w := newWatch(p)
-	w.expect("app", 1, false)
+	w.expect("app", 1, cluster.EffectNone)
 	p.Instances["app"] = []api.Instance{{State: cluster.Active, Ready: true, Health: cluster.HealthPassing, Restarts: 1}}
 	for _, app.Settling = range []bool{true, false} {
 		if _, up := w.status(p, app, time.Now()); up == app.Settling {
@@ -44,7 +44,7 @@ func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 	i := api.Instance{State: cluster.Starting, Cause: cluster.CauseStart, Reason: "retrying; last attempt: connection refused", Progress: &api.Progress{Step: "pull"}}
 	p := &Project{Instances: map[string][]api.Instance{"app": {i}}}
 	w, at := newWatch(p), time.Now()
-	w.expect("app", 1, false)
+	w.expect("app", 1, cluster.EffectNone)
 	if w.failure(p, app, at) != nil || w.failure(p, app, at.Add(retryPatience)) == nil {
 		t.Error("it does not give up exactly when the retries have had their time")
 	}
@@ -68,7 +68,7 @@ func TestMissingNodeWithDataEndsTheWait(t *testing.T) {
 		Volumes:   []api.Volume{{Name: "data"}},
 	}
 	w := newWatch(p)
-	w.expect("db", 1, false)
+	w.expect("db", 1, cluster.EffectNone)
 	if f := w.failure(p, db, time.Now()); f != nil {
 		t.Errorf("it gives up on a service that can be replaced elsewhere: %+v", f)
 	}
@@ -100,10 +100,10 @@ func TestInstanceThatLostItsDataIsNeitherStartedNorReplaced(t *testing.T) {
 	db := api.Service{Name: "db", Revision: 2}
 	i := api.Instance{Name: "db-1", Desired: cluster.WantStopped, State: cluster.Stopped, Cause: cluster.CauseLocalData, Reason: "its data was lost"}
 	p := &Project{Instances: map[string][]api.Instance{"db": {i}}}
-	for _, replaces := range []bool{false, true} {
-		g := &serviceGoal{replaces: replaces, down: p.Instances["db"]}
+	for _, effect := range []cluster.Effect{cluster.EffectNone, cluster.EffectReplace} {
+		g := &serviceGoal{effect: effect, down: p.Instances["db"]}
 		if err := g.revive(t.Context(), p, db); !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), i.Reason) {
-			t.Errorf("replaces %t: got %v", replaces, err)
+			t.Errorf("with the effect %q: got %v", effect, err)
 		}
 	}
 }

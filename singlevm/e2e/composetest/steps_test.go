@@ -13,7 +13,6 @@ import (
 var (
 	oldSite   = excuse{readOnlyMounts, `^web-\d+ /m/(site|web.conf|key\d content)`}
 	oldCache  = excuse{anonymousVolumes, `^app-\d+ /m/cache`}
-	newWeb    = excuse{movedTags, `^web-\d+ /m/(image|data/seed) content$`}
 	resharing = excuse{sharedVolumes, `^worker-1 started$`}
 )
 
@@ -150,10 +149,6 @@ func (r *trial) up(args ...string) {
 	all := len(args) == 0 || strings.HasPrefix(args[len(args)-1], "-")
 	if (all || slices.Contains(args, "web")) && !slices.Contains(args, "--no-recreate") {
 		r.sendsSite()
-		if r.lasting[newWeb] { // only Docker Compose may still have to replace it
-			delete(r.lasting, newWeb)
-			r.once = append(r.once, excuse{movedTags, `^web-\d+ started$`})
-		}
 	}
 	if (all || slices.Contains(args, "worker")) && !slices.Contains(args, "--no-recreate") && r.lasting[resharing] {
 		delete(r.lasting, resharing)
@@ -165,7 +160,7 @@ func (r *trial) up(args ...string) {
 	r.compose(append([]string{"up", "-d"}, args...)...)
 }
 
-// sendsSite expects that the next step gives web its edited mounts, in a new container.
+// sendsSite expects that the next step gives web its edited mounts, for which it restarts.
 func (r *trial) sendsSite() {
 	if r.lasting[oldSite] {
 		delete(r.lasting, oldSite)
@@ -176,9 +171,6 @@ func (r *trial) sendsSite() {
 func (r *trial) restart(services ...string) {
 	r.Helper()
 	if len(services) == 0 || services[0] == "web" {
-		if r.lasting[oldSite] { // its new container has the image that was last pulled
-			r.lasting[newWeb] = true
-		}
 		r.sendsSite()
 	}
 	r.compose(append([]string{"restart"}, services...)...)

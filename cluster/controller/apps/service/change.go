@@ -103,6 +103,8 @@ func changeOfKey(key string, from, to cluster.WorkloadSpec) change {
 		return restart // the node gets the command with the start
 	case key == "restart" && to.Restart == cluster.RestartAnyNode:
 		return restart // only a start proves that its node can be fenced
+	case key == "files" && to.Kind == cluster.KindContainer && slices.EqualFunc(from.Files, to.Files, sameTarget):
+		return restart // they are mounts, which the node writes before each start
 	case key == "volumes" && !slices.Equal(ephemeral(from), ephemeral(to)):
 		return replace
 	case key == "volumes" && onlyResized(from, to):
@@ -114,6 +116,25 @@ func changeOfKey(key string, from, to cluster.WorkloadSpec) change {
 		return c
 	}
 	return replace
+}
+
+func sameTarget(a, b cluster.File) bool { return a.Target == b.Target }
+
+// changeOfCopies returns what an instance needs if its ephemeral volumes are copies of the images
+// with these digests. A container's read-only copies are exchanged while it is stopped.
+func changeOfCopies(to cluster.Recipe, digests map[string]string) change {
+	switch {
+	case !state.CopiesOtherContent(to, digests):
+		return relabel
+	case to.Spec.Kind == cluster.KindContainer && !copiesOtherScratch(to, digests):
+		return restart
+	}
+	return replace
+}
+
+// editsMounts reports whether a recipe has other files or copies than an instance has mounted.
+func editsMounts(files []cluster.File, digests map[string]string, to cluster.Recipe) bool {
+	return !slices.Equal(files, to.Spec.Files) || state.CopiesOtherContent(to, digests)
 }
 
 func ephemeral(spec cluster.WorkloadSpec) []cluster.VolumeSpec {
@@ -142,10 +163,8 @@ func compare(from, to cluster.Recipe) (keys []string, needed change) {
 	for _, key := range keys {
 		needed = max(needed, changeOfKey(key, from.Spec, to.Spec))
 	}
-	if state.CopiesOtherContent(to, state.VolumeDigests(from)) {
-		if needed = replace; !slices.Contains(keys, "volumes") {
-			keys = append(keys, "volumes")
-		}
+	if copies := changeOfCopies(to, state.VolumeDigests(from)); copies != relabel {
+		keys, needed = withKey(keys, "volumes"), max(needed, copies)
 	}
 	return keys, needed
 }
@@ -161,7 +180,7 @@ func sameImage(from, to *cluster.ImageContent) bool {
 // lags reports whether an instance needs a new root for a revision, even if that has its workload.
 func (m *member) lags(to *cluster.Revision) bool {
 	return m.Member.Pulls < to.Pulls || m.Member.Recreates < to.Recreates || m.hasOtherImage(to) ||
-		state.CopiesOtherContent(to.Recipe, m.Member.VolumeImages)
+		changeOfCopies(to.Recipe, m.Member.VolumeImages) == replace
 }
 
 // changesTo returns a function that says what an instance needs in order to run a revision. It
@@ -182,7 +201,7 @@ func changesTo(to *cluster.Revision) func(*member) change {
 				return restart
 			}
 			return replace
-		case i.Member.Restarts < to.Restarts, !maps.Equal(i.Member.Secrets, to.Secrets):
+		case i.Member.Restarts < to.Restarts, !maps.Equal(i.Member.Secrets, to.Secrets), state.CopiesOtherContent(to.Recipe, i.Member.VolumeImages):
 			return max(needed, restart)
 		}
 		return needed

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/internal/sorting"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -30,6 +31,9 @@ func (p *planner) repair() {
 		case m.Member.Restarting && m.Desired == cluster.WantActive && p.edit(m): // a user was faster
 			m.Desired = cluster.WantStopped
 		case m.Member.Restarting && state.Ended(m.State) && p.attempt(m):
+			if m.awaitsMounts(&p.service.Current) && !p.halted() && p.hasTurn(m, false) {
+				p.takeDown(m, false)
+			}
 			p.start(m)
 		case failed && !m.Member.Restarting && p.reached(m.Changed.Add(wait.Backoff(firstPause, longestFailed, p.retries(m)))) && p.attempt(m):
 			p.retry(m)
@@ -42,6 +46,24 @@ func (p *planner) repair() {
 	if !busy && !p.s.cutOff {
 		p.restartOne(unhealthy)
 	}
+}
+
+// awaitsMounts reports whether a restart would give an instance the edited mounts of a revision.
+func (m *member) awaitsMounts(to *cluster.Revision) bool {
+	return m.needs == restart && editsMounts(m.Spec.Files, m.Member.VolumeImages, to.Recipe)
+}
+
+// LeaveStartToService has a service start its stopped instance, if the instance would otherwise run
+// once more with the old content of its mounts. It reports whether it did.
+func LeaveStartToService(r store.Reader, i *cluster.Instance) bool {
+	s, err := state.Services.Get(r, i.Service)
+	m := &member{Instance: *i}
+	if err != nil || !m.stopped() || i.State != cluster.Stopped || i.Member.Kept || state.IsHeld(*i) {
+		return false
+	}
+	m.needs = changesTo(&s.Current)(m)
+	i.Member.Restarting = m.awaitsMounts(&s.Current)
+	return i.Member.Restarting
 }
 
 func (p *planner) retries(m *member) int {

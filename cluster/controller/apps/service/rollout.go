@@ -227,7 +227,8 @@ func (p *planner) fail(culprit *member, reason string) {
 // mayHaveMigrated reports whether the current revision has run another program on VOLUME data that
 // an instance has carried over. The previous one may be unable to read that data now.
 func (p *planner) mayHaveMigrated() bool {
-	return p.changeOfRollback() == replace &&
+	s := &p.service
+	return (p.changeOfRollback() == replace || editsMounts(s.Current.Spec.Files, state.VolumeDigests(s.Current.Recipe), s.Previous.Recipe)) &&
 		slices.ContainsFunc(p.members, func(m *member) bool { return m.carries && m.protected() && m.Revision == p.service.Current.Number })
 }
 
