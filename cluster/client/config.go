@@ -127,7 +127,8 @@ func (c Config) complete() error {
 	case c.Controller == "" && c.APIKey != "":
 		return failed(cluster.ErrInvalid, "%s is set, so set %s to the controller's host and %s to the cluster's CA certificate; or unset it", EnvAPIKey, EnvController, EnvCA)
 	case c.Controller == "" && !c.HasCertificate():
-		return failed(cluster.ErrInvalid, "no cluster is selected; run `ciao login FILE` with the file from your operator, or set %s and %s", EnvController, c.certificateVariable())
+		return failed(cluster.ErrInvalid, "no cluster is selected; run `ciao login FILE` with the file from your operator, or set %s and %s; "+
+			"for a cluster in a development VM, run `eval \"$(ccloudvm env NAME)\"`", EnvController, c.certificateVariable())
 	case c.Controller == "":
 		return failed(cluster.ErrInvalid, "set %s to the controller's host, or use --context", EnvController)
 	case c.APIKey != "" || c.Anonymous || c.CertificateText != "":
