@@ -38,9 +38,6 @@ type gate struct {
 // judge runs the tests. Whatever happens, it writes the reports.
 func (c *command) judge(ctx context.Context) error {
 	g := &gate{command: c, reporter: silent{}, outcomes: map[string]bat.Outcome{}}
-	if c.format == "text" {
-		g.reporter = newText(c.streams.Out, c.verbose)
-	}
 	g.result.started = time.Now()
 	g.result.host, _ = os.Hostname()
 	g.note("bat.version", c.version)
@@ -56,6 +53,9 @@ func (c *command) judge(ctx context.Context) error {
 		g.collect("the run could not start")
 		g.result.fail("Setup", err.Error())
 		return errors.Join(g.concludeVMs(err), g.write())
+	}
+	if c.format == "text" {
+		g.reporter = newText(c.streams.Out, c.streams.Err, c.verbose, len(selected(g.planned)))
 	}
 	g.runTests(ctx, targets)
 	err = g.verdict(ctx)
@@ -140,7 +140,7 @@ func (g *gate) runTests(ctx context.Context, targets []target) {
 		}
 	}
 	if slow > 0 {
-		fmt.Fprintf(g.streams.Err, "This was a quick run, which left out %d of %d tests; --run . runs all.\n", slow, len(g.planned))
+		fmt.Fprintf(g.streams.Err, "This was a quick run, which left out %d of %d tests; bat's option --run . runs all.\n", slow, len(g.planned))
 	}
 }
 

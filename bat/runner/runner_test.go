@@ -311,7 +311,7 @@ func TestHTMLEscapesEverything(t *testing.T) {
 
 func TestTextShowsFailures(t *testing.T) {
 	var out bytes.Buffer
-	report := newText(&out, false)
+	report := newText(&out, &out, false, 2)
 	for _, o := range outcomesOf(t).outcomes {
 		report.began(entry{suite: o.Suite, test: o.Test})
 		report.ended(o)
@@ -331,7 +331,7 @@ func TestTextShowsFailures(t *testing.T) {
 func TestTerminalShowsRunningTests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		report := newText(&out, false)
+		report := newText(&out, &out, false, 2)
 		report.live = true
 		report.began(entry{suite: "s", test: bat.Test{Name: "One"}})
 		report.began(entry{suite: "s", test: bat.Test{Name: "Two"}})
@@ -339,10 +339,26 @@ func TestTerminalShowsRunningTests(t *testing.T) {
 		report.ended(bat.Outcome{Suite: "s", Test: bat.Test{Name: "One"}, Status: bat.Passed, Took: time.Second})
 		report.ended(bat.Outcome{Suite: "s", Test: bat.Test{Name: "Two"}, Status: bat.Passed, Took: time.Second})
 		synctest.Wait()
-		for _, part := range []string{"1 s  and 1 more", clearLine + "✓ s/One", clearLine + "… s/Two", clearLine + "✓ s/Two"} {
+		for _, part := range []string{"1 s  and 1 more  0/2", clearLine + "✓ s/One", clearLine + "… s/Two", clearLine + "✓ s/Two"} {
 			if !strings.Contains(out.String(), part) {
 				t.Errorf("the terminal did not show %q:\n%q", part, out.String())
 			}
+		}
+	})
+}
+
+func TestLogShowsThatALongTestRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out, log bytes.Buffer
+		report := newText(&out, &log, false, 2)
+		for name, took := range map[string]time.Duration{"Short": silence - 2*second, "Long": 2*silence + 10*second} {
+			report.began(entry{suite: "s", test: bat.Test{Name: name}})
+			time.Sleep(took)
+			synctest.Wait()
+			report.ended(bat.Outcome{Suite: "s", Test: bat.Test{Name: name}, Status: bat.Passed, Took: took})
+		}
+		if strings.Count(log.String(), "\n") != 2 || strings.Count(log.String(), "… s/Long") != 2 || strings.Contains(out.String(), "…") {
+			t.Errorf("the log has %q, and the output %q", log.String(), out.String())
 		}
 	})
 }

@@ -14,19 +14,25 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// second is how often the status line is redrawn.
-const second = time.Second
+const (
+	second  = time.Second // how often the status line is redrawn
+	silence = time.Minute // after which a log gets the status line
+)
 
 // text prints one line for each finished test, with details below a failure. On a terminal a status
-// line shows the running tests.
+// line shows the running tests. Elsewhere, that line is printed whenever no test has ended for a
+// while.
 type text struct {
-	out     io.Writer
-	verbose bool
-	live    bool
+	out, log io.Writer
+	verbose  bool
+	live     bool
+	total    int // of the tests that are to run
 
 	mu      sync.Mutex // guards what follows, and out
 	running []begun    // the first that began first
-	quit    func()     // ends the clock that runs while a test does
+	done    int
+	printed time.Time // when the last line was
+	quit    func()    // ends the clock that runs while a test does
 }
 
 // begun is a test that runs.
@@ -35,14 +41,11 @@ type begun struct {
 	since time.Time
 }
 
-func newText(out io.Writer, verbose bool) *text {
-	return &text{out: out, verbose: verbose, live: terminal.Interactive(out)}
+func newText(out, log io.Writer, verbose bool, total int) *text {
+	return &text{out: out, log: log, verbose: verbose, total: total, printed: time.Now(), live: terminal.Interactive(out)}
 }
 
 func (t *text) began(e entry) {
-	if !t.live {
-		return
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running = append(t.running, begun{e.name(), time.Now()})
@@ -77,27 +80,34 @@ func (t *text) tick() (quit func()) {
 // clearLine goes to the line's beginning and empties it.
 const clearLine = "\r\x1b[K"
 
-// show writes the line of what runs: the test that has run longest, and how many others. It fits 80
-// columns.
+// show writes the line of what runs: the test that has run longest, how many others run, and how
+// many have ended. It fits 80 columns.
 func (t *text) show() {
-	if len(t.running) == 0 {
+	if len(t.running) == 0 || !t.live && time.Since(t.printed) < silence {
 		return
 	}
 	first, others := t.running[0], ""
 	if more := len(t.running) - 1; more > 0 {
 		others = fmt.Sprintf("  and %d more", more)
 	}
-	fmt.Fprintf(t.out, "%s… %-42s %7.0f s%s", clearLine, first.name, time.Since(first.since).Seconds(), others)
+	line := fmt.Sprintf("… %-42s %7.0f s%s  %d/%d", first.name, time.Since(first.since).Seconds(), others, t.done, t.total)
+	if t.printed = time.Now(); t.live {
+		fmt.Fprint(t.out, clearLine, line)
+	} else {
+		fmt.Fprintln(t.log, line)
+	}
 }
 
 // finished takes a test from those that run.
 func (t *text) finished(name string) {
-	if !t.live {
+	if t.printed = time.Now(); t.live {
+		fmt.Fprint(t.out, clearLine)
+	}
+	at := slices.IndexFunc(t.running, func(b begun) bool { return b.name == name })
+	if at < 0 { // it was left out
 		return
 	}
-	fmt.Fprint(t.out, clearLine)
-	t.running = slices.DeleteFunc(t.running, func(b begun) bool { return b.name == name })
-	if len(t.running) == 0 && t.quit != nil {
+	if t.running, t.done = slices.Delete(t.running, at, at+1), t.done+1; len(t.running) == 0 {
 		t.quit()
 	}
 }
