@@ -31,6 +31,9 @@ func Instance(ctx context.Context, m *instance.Manager, req state.CreateRequest,
 		return ccloudvm.Instance{}, err
 	}
 	defer c.draft.Close()
+	if usual, _ := state.ChooseName(req.Name, req.Workload, nil); usual != c.record.Name && req.Throwaway == nil && req.Project == nil {
+		c.phases.say(instance.Message, "instance %s exists, so this one is named %s", usual, c.record.Name)
+	}
 	c.guest = newProvisioning(c.record.Name, c.draft, c.phases.pass)
 	ctx, stop := m.UntilPaused(ctx, c.record.Name)
 	defer stop()
