@@ -96,6 +96,9 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	case timedOut(first.err):
 		return failed(cluster.ErrTimeout, "the controller at %s did not answer in time; check that it is running, "+
 			"that no firewall or missing VPN blocks it, and the address in %s", first.address, source)
+	case strings.HasPrefix(first.address, "127.") && !strings.HasPrefix(first.address, "127.0.0."): // ccloudvm's addresses
+		return failed(cluster.ErrUnavailable, "cannot reach the controller at %s (%w); if it is in a development VM, run `ccloudvm start NAME`; "+
+			"otherwise check that it is running, and the address in %s", first.address, first.err, source)
 	default:
 		return failed(cluster.ErrUnavailable, "cannot reach the controller at %s (%w); check that it is running, and the address in %s",
 			first.address, first.err, source)
