@@ -45,8 +45,9 @@ SLOW = $(filter slow release,$(TIER))
 BROWSER_TESTS = $(and $(findstring browser,$(KIND)),$(filter %/... %/browsertest %/journeytest,$(PKG:/=)))
 EXTRAS = $(if $(SLOW),--browser --firefox --ceph --ansible,$(if $(filter push,$(TIER)),$(if $(BROWSER_TESTS),--browser)))
 GET_TOFU = internal/tree/get-program tofu; $(BUILD_PROVIDER)
+GET_COMPOSE = internal/tree/unpack-package docker-compose trixie
 GET_ARM64 = bin/ccloudvm setup --arch arm64; if hash mmdebstrap 2>/dev/null; then $(SUDO) bin/testmachine --image arm64; fi
-INSTALL_EXTRAS = $(if $(EXTRAS),bin/singlevm install --tests --no-start $(EXTRAS);) $(if $(SLOW),internal/tree/get-program rclone; $(GET_TOFU); $(GET_ARM64);) mkdir -p bin/screenshots
+INSTALL_EXTRAS = $(if $(EXTRAS),bin/singlevm install --tests --no-start $(EXTRAS);) $(if $(SLOW),internal/tree/get-program rclone; $(GET_COMPOSE); $(GET_TOFU); $(GET_ARM64);) mkdir -p bin/screenshots
 
 .PHONY: test
 test: TIER ?= $(if $(value RUN)$(filter-out ./...,$(PKG)),push,fast)

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/state"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
@@ -134,7 +135,9 @@ func TestDiskOfTheHostFillsUp(t *testing.T) {
 		}
 		syscall.Unmount(dir, syscall.MNT_DETACH)
 	})
-	r := &state.Record{Name: "vm", UUID: uuid.NewString(), Complete: true, Accelerator: "tcg", Created: time.Now(),
+	key, err := guest.GenerateKey("vm")
+	require.NoError(t, err)
+	r := &state.Record{Name: "vm", UUID: uuid.NewString(), HostKey: key.PublicLine, Complete: true, Accelerator: "tcg", Created: time.Now(),
 		Spec: ccloudvm.Spec{VM: ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1}}}
 	sector, disk := filepath.Join(t.TempDir(), "sector"), m.Layout.File("vm", state.DiskFile)
 	vmtest.BootSector(t, sector, "", vmtest.Fills)
