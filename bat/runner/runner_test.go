@@ -353,7 +353,7 @@ func TestLogShowsThatALongTestRuns(t *testing.T) {
 		report := newText(&out, &log, false, 2)
 		for name, took := range map[string]time.Duration{"Short": silence - 2*second, "Long": 2*silence + 10*second} {
 			report.began(entry{suite: "s", test: bat.Test{Name: name}})
-			time.Sleep(took)
+			time.Sleep(took) // in fake time
 			synctest.Wait()
 			report.ended(bat.Outcome{Suite: "s", Test: bat.Test{Name: name}, Status: bat.Passed, Took: took})
 		}

@@ -20,8 +20,8 @@ const (
 )
 
 // text prints one line for each finished test, with details below a failure. On a terminal a status
-// line shows the running tests. Elsewhere, that line is printed whenever no test has ended for a
-// while.
+// line shows the running tests. Without a terminal, the status line is written to log after each
+// minute without output.
 type text struct {
 	out, log io.Writer
 	verbose  bool

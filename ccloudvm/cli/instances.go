@@ -7,7 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// inspecting is the line that status and instances share in `ccloudvm --help`.
+// inspecting is the description of both status and instances in `ccloudvm --help`.
 const inspecting = "Show an instance's details, or list all instances"
 
 func (c *command) instances() *cli.Command {

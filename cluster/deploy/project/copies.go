@@ -15,7 +15,7 @@ import (
 )
 
 // Small files, read-only folders and secrets are copies that belong to a service's revision, so
-// that a rollback or a failover has the same ones. An edit needs a restart.
+// that a rollback or a failover has the same ones. Applying an edit restarts the container.
 
 // renewal gives services the current content of their copies, and no edit of the Compose files. A
 // nil renewal changes nothing.

@@ -160,7 +160,7 @@ func (r *trial) up(args ...string) {
 	r.compose(append([]string{"up", "-d"}, args...)...)
 }
 
-// sendsSite expects that the next step gives web its edited mounts, for which it restarts.
+// sendsSite expects the next step to restart web to apply the edits of its read-only mounts.
 func (r *trial) sendsSite() {
 	if r.lasting[oldSite] {
 		delete(r.lasting, oldSite)

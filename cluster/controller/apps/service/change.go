@@ -120,8 +120,8 @@ func changeOfKey(key string, from, to cluster.WorkloadSpec) change {
 
 func sameTarget(a, b cluster.File) bool { return a.Target == b.Target }
 
-// changeOfCopies returns what an instance needs if its ephemeral volumes are copies of the images
-// with these digests. A container's read-only copies are exchanged while it is stopped.
+// changeOfCopies decides how to update an instance whose ephemeral volumes were filled from images
+// with these digests. If only a container's read-only volumes are outdated, a restart is enough.
 func changeOfCopies(to cluster.Recipe, digests map[string]string) change {
 	switch {
 	case !state.CopiesOtherContent(to, digests):
