@@ -90,6 +90,21 @@ func (s Site) CheckServiceFits(r store.Reader, service cluster.Service, numbers 
 	return checkSpareAddresses(r, service, int(asked.Instances))
 }
 
+// CheckVolumesFit refuses if the tenant's quota cannot hold the volumes that the instances of the
+// numbers get at their next start. Other problems with those volumes are left to that start,
+// because another instance may have released a volume by then.
+func (s Site) CheckVolumesFit(r store.Reader, service cluster.Service, numbers []int) error {
+	tenant, usage, err := QuotaOf(r, service.Tenant)
+	if err != nil {
+		return err
+	}
+	asked, _ := s.missingVolumes(r, service, numbers)
+	if _, err := quota.Add(tenant.Quota, usage, asked); err != nil {
+		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
+	}
+	return nil
+}
+
 // demandOf is what the instances of the numbers need beyond what the service holds. Its amounts may
 // be negative.
 func (s Site) demandOf(r store.Reader, service cluster.Service, numbers []int) (cluster.Usage, error) {

@@ -2,8 +2,10 @@ package usecase
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -21,6 +23,15 @@ func (w *world) editSite(digit string, more int64) (digest string) {
 		return errors.Join(err, state.Images.Put(tx, image))
 	})
 	return digest
+}
+
+// leaveRoom sets the tenant's quota of volumes to what it uses, and the given amounts.
+func (w *world) leaveRoom(volumes, diskMiB int64) {
+	w.write(func(tx store.Tx) error {
+		tenant, usage, err := state.QuotaOf(tx, w.tenant.ID)
+		tenant.Quota.Volumes, tenant.Quota.DiskMiB = cluster.Limit(usage.Volumes+volumes), cluster.Limit(usage.DiskMiB+diskMiB)
+		return errors.Join(err, state.Tenants.Put(tx, tenant))
+	})
 }
 
 // expectSameRoots fails unless the instances are the earlier ones, with their root file systems.
@@ -41,11 +52,7 @@ func TestEditedMountsKeepRootFileSystems(t *testing.T) {
 		spec := w.siteSpec("/site")
 		spec.Files = []cluster.File{{Target: "/conf", Content: "old"}}
 		w.rollOut(spec, func() {})
-		w.write(func(tx store.Tx) error { // the quota has no room for another copy
-			tenant, usage, err := state.QuotaOf(tx, w.tenant.ID)
-			tenant.Quota.Volumes, tenant.Quota.DiskMiB = cluster.Limit(usage.Volumes), cluster.Limit(usage.DiskMiB)
-			return errors.Join(err, state.Tenants.Put(tx, tenant))
-		})
+		w.leaveRoom(0, 0)
 
 		before := w.instances()
 		spec.Files = []cluster.File{{Target: "/conf", Content: "new"}}
@@ -71,6 +78,76 @@ func TestEditedMountsKeepRootFileSystems(t *testing.T) {
 			w.t.Errorf("copies beyond the quota must be refused before an instance stops, but the error is %v", err)
 		}
 	})
+}
+
+// The tenant may use up its quota after an update was accepted.
+func TestInstanceKeepsRunningUntilItsVolumesFit(t *testing.T) {
+	for name, edit := range map[string]func(*world, *cluster.WorkloadSpec){
+		"a larger copy": func(w *world, _ *cluster.WorkloadSpec) { w.editSite("1", 1<<30) },
+		"a new volume": func(_ *world, spec *cluster.WorkloadSpec) {
+			spec.Volumes = append(slices.Clone(spec.Volumes), cluster.VolumeSpec{Target: "/data", SizeMiB: 64})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				spec := w.siteSpec("/site")
+				w.serveOnFirstNode(spec)
+				before := w.instances()
+				edit(w, &spec)
+				require.NoError(w.t, w.putShop(spec))
+				w.until("one instance is updated", func() bool {
+					return slices.ContainsFunc(w.instances(), func(i cluster.Instance) bool {
+						return i.Generation > before[0].Generation && i.State == cluster.Active
+					})
+				})
+				w.leaveRoom(0, 0)
+				w.until("the update is blocked", func() bool {
+					w.write(passProbes)
+					return w.hasEvent("ServiceBlocked") > 0
+				})
+				if active := w.count(cluster.Active); active != 2 {
+					t.Fatalf("%d of 2 instances run", active)
+				}
+				w.leaveRoom(2, 4096)
+				w.rollOut(spec, func() {})
+				w.expectSameRoots(before)
+			})
+		})
+	}
+}
+
+// The node goes away while one instance restarts for an edit, and the other has not begun to.
+func TestEditedMountsFollowInstancesToAnotherNode(t *testing.T) {
+	for name, lost := range map[string]bool{"evacuated": false, "lost": true} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				spec := w.siteSpec("/site")
+				first, second := w.serveOnFirstNode(spec)
+				w.fake.with(func() { w.fake.pace = time.Second })
+				digest := w.editSite("1", 0)
+				require.NoError(w.t, w.putShop(spec))
+				w.until("an instance restarts", func() bool {
+					return slices.ContainsFunc(w.instances(), func(i cluster.Instance) bool { return i.Member.Restarting })
+				})
+				if lost {
+					w.fake.disconnect(first)
+					w.untilNode(first, cluster.NodeMissing)
+					w.fake.with(func() {
+						clear(w.fake.nodes[first].instances)
+						clear(w.fake.agents)
+					})
+				}
+				w.evacuate(first, lost)
+				w.untilTwoServeOn(second)
+				w.rollOut(spec, func() {})
+				for _, i := range w.instances() {
+					if mounts := state.MountsOf(w.db.Latest(), i.ID); len(mounts) != 1 || mounts[0].Volume.Image.Digest != digest {
+						t.Errorf("%s mounts %+v", i.Name, mounts)
+					}
+				}
+			})
+		})
+	}
 }
 
 // A script that was edited while its service was stopped must not run in its old version.

@@ -264,8 +264,23 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	if err := checkRoom(env, s.before, i); err != nil {
 		return refuse("update", err)
 	}
+	if s.before.Ready() && i.Member.Restarting {
+		if err := env.Site.CheckVolumesFit(env.Store.Latest(), service, append(restarting(tx, service), i.Number)); err != nil {
+			return refuse("update", err)
+		}
+	}
 	i.Root = rootAfter(s.before, i)
 	return refuse("update", env.Site.ReviseMember(tx, i))
+}
+
+// restarting returns the numbers of the instances that wait to start with the current revision.
+func restarting(r store.Reader, service cluster.Service) (numbers []int) {
+	for i := range state.Instances.By(r, state.ByService, service.ID) {
+		if i.Member.Restarting && i.Revision == service.Current.Number {
+			numbers = append(numbers, i.Number)
+		}
+	}
+	return numbers
 }
 
 // checkRoom refuses to restart an instance with more than its node has left, because it would
