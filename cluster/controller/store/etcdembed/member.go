@@ -77,10 +77,15 @@ func newMember(s *Server) *member {
 	return &member{Server: s, peers: peers, election: electionTicks * tick, others: map[uint64]sighting{}}
 }
 
+// extended multiplies a timeout by the time scale, but never shortens it.
+func (m *member) extended(timeout time.Duration) time.Duration {
+	return max(timeout, timeout/(electionTicks*heartbeat)*m.election)
+}
+
 func (m *member) raft() *etcdserver.EtcdServer { return m.etcd.Server }
 
 func (m *member) start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.extended(startTimeout))
 	defer cancel()
 	if err := m.prepare(); err != nil {
 		return err

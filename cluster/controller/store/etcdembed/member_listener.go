@@ -30,8 +30,10 @@ var padding = strings.Repeat(" ", 1500)
 
 // listen serves etcd's peer protocol and this member's condition.
 func (m *member) listen() error {
-	listener, err := transport.NewListenerWithOpts(m.peers.Listen, "https",
-		transport.WithTLSInfo(&m.security), transport.WithTimeout(rafthttp.ConnReadTimeout, rafthttp.ConnWriteTimeout))
+	// The timeouts of outgoing connections are not extended. etcd derives the interval of its
+	// keepalives from them, so all members must have the same ones.
+	timeouts := transport.WithTimeout(m.extended(rafthttp.ConnReadTimeout), m.extended(rafthttp.ConnWriteTimeout))
+	listener, err := transport.NewListenerWithOpts(m.peers.Listen, "https", transport.WithTLSInfo(&m.security), timeouts)
 	if err != nil {
 		return fmt.Errorf("listen for the other members; free the port, or change controller.store.listen: %w", err)
 	}

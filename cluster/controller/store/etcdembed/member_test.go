@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster/controller/store"
 	"github.com/ciaocloud/ciao/cluster/controller/store/etcdembed"
@@ -252,4 +254,19 @@ func TestReplicatedMemberLosesItsFiles(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// On an overloaded machine, etcd's own limit of 5 s would end TLS handshakes, and their repetition
+// would add to the load.
+func TestTimeScaleExtendsPeerConnections(t *testing.T) {
+	require.Slow(t)
+	t.Parallel()
+	m := newGroup(t, steady).grow(1)[0]
+	conn, err := net.Dial("tcp", m.address)
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(7*time.Second)))
+	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the member did not wait for the handshake: %v", err)
+	}
 }
