@@ -90,9 +90,9 @@ func (s Site) CheckServiceFits(r store.Reader, service cluster.Service, numbers 
 	return checkSpareAddresses(r, service, int(asked.Instances))
 }
 
-// CheckVolumesFit refuses if the tenant's quota cannot hold the volumes that the instances of the
-// numbers get at their next start. Other problems with those volumes are left to that start,
-// because another instance may have released a volume by then.
+// CheckVolumesFit returns an error if restarting the given replicas would create volumes that
+// exceed the tenant's quota. It reserves nothing. It ignores other volume errors, because they may
+// be temporary: a volume that is in use now can be free when the replica starts.
 func (s Site) CheckVolumesFit(r store.Reader, service cluster.Service, numbers []int) error {
 	tenant, usage, err := QuotaOf(r, service.Tenant)
 	if err != nil {

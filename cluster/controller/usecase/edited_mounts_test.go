@@ -25,7 +25,7 @@ func (w *world) editSite(digit string, more int64) (digest string) {
 	return digest
 }
 
-// leaveRoom sets the tenant's quota of volumes to what it uses, and the given amounts.
+// leaveRoom sets the tenant's volume and disk quotas to its current usage plus the given amounts.
 func (w *world) leaveRoom(volumes, diskMiB int64) {
 	w.write(func(tx store.Tx) error {
 		tenant, usage, err := state.QuotaOf(tx, w.tenant.ID)
@@ -116,7 +116,7 @@ func TestInstanceKeepsRunningUntilItsVolumesFit(t *testing.T) {
 	}
 }
 
-// The node goes away while one instance restarts for an edit, and the other has not begun to.
+// The node is evacuated or lost during a rolling restart, before the second replica has restarted.
 func TestEditedMountsFollowInstancesToAnotherNode(t *testing.T) {
 	for name, lost := range map[string]bool{"evacuated": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {

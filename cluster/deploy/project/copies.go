@@ -14,8 +14,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
 
-// Small files, read-only folders and secrets are copies that belong to a service's revision, so
-// that a rollback or a failover has the same ones. Applying an edit restarts the container.
+// Small files, read-only folders and secrets are copied into a service's revision, so a container
+// gets that revision's content after a rollback or a failover. Applying an edit restarts it.
 
 // renewal gives services the current content of their copies, and no edit of the Compose files. A
 // nil renewal changes nothing.

@@ -273,7 +273,7 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	return refuse("update", env.Site.ReviseMember(tx, i))
 }
 
-// restarting returns the numbers of the instances that wait to start with the current revision.
+// restarting returns the numbers of the replicas that are being restarted for the current revision.
 func restarting(r store.Reader, service cluster.Service) (numbers []int) {
 	for i := range state.Instances.By(r, state.ByService, service.ID) {
 		if i.Member.Restarting && i.Revision == service.Current.Number {

@@ -77,7 +77,7 @@ func newMember(s *Server) *member {
 	return &member{Server: s, peers: peers, election: electionTicks * tick, others: map[uint64]sighting{}}
 }
 
-// extended multiplies a timeout by the time scale, but never shortens it.
+// extended multiplies a timeout by the time_scale setting if that is greater than 1.
 func (m *member) extended(timeout time.Duration) time.Duration {
 	return max(timeout, timeout/(electionTicks*heartbeat)*m.election)
 }

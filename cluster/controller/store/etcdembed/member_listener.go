@@ -30,8 +30,8 @@ var padding = strings.Repeat(" ", 1500)
 
 // listen serves etcd's peer protocol and this member's condition.
 func (m *member) listen() error {
-	// The timeouts of outgoing connections are not extended. etcd derives the interval of its
-	// keepalives from them, so all members must have the same ones.
+	// time_scale applies only to incoming connections. etcd computes its keepalive interval from
+	// the read timeout of outgoing connections, so that timeout must be equal on all members.
 	timeouts := transport.WithTimeout(m.extended(rafthttp.ConnReadTimeout), m.extended(rafthttp.ConnWriteTimeout))
 	listener, err := transport.NewListenerWithOpts(m.peers.Listen, "https", transport.WithTLSInfo(&m.security), timeouts)
 	if err != nil {

@@ -256,8 +256,8 @@ func TestReplicatedMemberLosesItsFiles(t *testing.T) {
 	})
 }
 
-// On an overloaded machine, etcd's own limit of 5 s would end TLS handshakes, and their repetition
-// would add to the load.
+// On an overloaded machine, TLS handshakes can exceed etcd's default timeout of 5 s, and retrying
+// them adds more load.
 func TestTimeScaleExtendsPeerConnections(t *testing.T) {
 	require.Slow(t)
 	t.Parallel()
