@@ -2,8 +2,6 @@ package pidfd
 
 import (
 	"context"
-	"os"
-	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -43,13 +41,8 @@ func KillTree(ctx context.Context, pid int) {
 
 func childrenByParent() map[int][]ID {
 	children := map[int][]ID{}
-	entries, _ := os.ReadDir("/proc")
-	for _, entry := range entries {
-		if pid, err := strconv.Atoi(entry.Name()); err == nil {
-			if stat, err := Lookup(pid); err == nil {
-				children[stat.Parent] = append(children[stat.Parent], stat.ID)
-			}
-		}
+	for _, stat := range processes() {
+		children[stat.Parent] = append(children[stat.Parent], stat.ID)
 	}
 	return children
 }

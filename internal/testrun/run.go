@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ciaocloud/ciao/internal/pidfd"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -95,8 +97,25 @@ func (r *runner) run(ctx context.Context, j job) {
 	output, input := io.Pipe()
 	command := r.command(ctx, j)
 	command.Stdout, command.Stderr = input, input
-	go func() { input.CloseWithError(command.Run()) }()
+	go func() { input.CloseWithError(runMarked(command)) }()
 	r.collect(ctx, j, output)
+}
+
+// runMarked runs a command, and kills its remaining processes if it fails. A test that is
+// interrupted or times out runs no clean-up, and its guests are in their own sessions.
+func runMarked(command *exec.Cmd) error {
+	mark := "CIAO_TEST_JOB=" + rand.Text()
+	command.Env = append(command.Environ(), mark)
+	err := command.Run()
+	if err == nil {
+		return nil
+	}
+	for range 5 { // a supervisor may start another process meanwhile
+		for _, p := range pidfd.Marked(mark) {
+			_ = p.Signal(syscall.SIGKILL) // it may have ended
+		}
+	}
+	return err
 }
 
 // An event is a line of go test -json.

@@ -8,13 +8,16 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ciaocloud/ciao/internal/pidfd"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -128,6 +131,30 @@ func TestOnlyCompletePassesAreRecorded(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, &out)
 		}
+	}
+}
+
+// TestFailedJobLeavesNoProcess uses a process in its own session as the guest of each job.
+func TestFailedJobLeavesNoProcess(t *testing.T) {
+	guestOf := func(status int) pidfd.ID {
+		var out strings.Builder
+		command := exec.Command("sh", "-c", fmt.Sprint("setsid sleep 600 >/dev/null & echo $!; exit ", status))
+		command.Stdout = &out
+		if err := runMarked(command); (err == nil) != (status == 0) {
+			t.Fatalf("a job with status %d returned %v", status, err)
+		}
+		pid, err := strconv.Atoi(strings.TrimSpace(out.String()))
+		require.NoError(t, err)
+		stat, _ := pidfd.Lookup(pid) // the zero value if it is gone
+		t.Cleanup(func() { require.NoError(t, stat.Signal(syscall.SIGKILL)) })
+		return stat.ID
+	}
+	other, own := guestOf(0), guestOf(1)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	require.NoError(t, own.Wait(ctx))
+	if !other.Alive() {
+		t.Error("the process of another job was killed")
 	}
 }
 

@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -40,19 +37,9 @@ func terminate(ctx context.Context, p pidfd.ID, grace time.Duration) error {
 // marked finds the running processes that carry the cluster's mark, but for those of a cluster in a
 // container or another machine of its own, whose processes are seen from here, too.
 func marked(cluster string) []pidfd.ID {
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return nil
-	}
 	all := map[int]pidfd.ID{}
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil || pid == os.Getpid() {
-			continue
-		}
-		if p, running := lookup(pid); running && carries(pid, Mark+"="+cluster) {
-			all[pid] = p
-		}
+	for _, p := range pidfd.Marked(Mark + "=" + cluster) {
+		all[p.PID] = p
 	}
 	var found []pidfd.ID
 	for pid, p := range all {
@@ -66,11 +53,6 @@ func marked(cluster string) []pidfd.ID {
 		}
 	}
 	return found
-}
-
-func carries(pid int, variable string) bool {
-	environment, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-	return err == nil && slices.Contains(strings.Split(string(environment), "\x00"), variable)
 }
 
 // parent is the process that started another one or took it over; 0 is none that is seen from here.
