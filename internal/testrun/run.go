@@ -102,7 +102,7 @@ func (r *runner) run(ctx context.Context, j job) {
 }
 
 // runMarked runs a command, and kills its remaining processes if it fails. A test that is
-// interrupted or times out runs no clean-up, and its guests are in their own sessions.
+// interrupted or times out runs no clean-up, and a signal to its process group misses its guests.
 func runMarked(command *exec.Cmd) error {
 	mark := "CIAO_TEST_JOB=" + rand.Text()
 	command.Env = append(command.Environ(), mark)
