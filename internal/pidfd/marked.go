@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Marked returns the other running processes that were started with a variable, given as NAME=value.
-// It misses those whose environment the caller may not read.
+// Marked returns the other running processes that were started with a variable, given as
+// NAME=value. It misses those whose environment the caller may not read.
 func Marked(variable string) []ID {
 	var found []ID
 	for _, stat := range processes() {
