@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Marked returns the other running processes that were started with a variable, given as
-// NAME=value. It misses those whose environment the caller may not read.
+// Marked returns the running processes whose environment contains variable ("NAME=value"). It skips
+// the calling process, and processes whose environment the caller has no permission to read.
 func Marked(variable string) []ID {
 	var found []ID
 	for _, stat := range processes() {

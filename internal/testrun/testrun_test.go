@@ -134,7 +134,7 @@ func TestOnlyCompletePassesAreRecorded(t *testing.T) {
 	}
 }
 
-// TestFailedJobLeavesNoProcess uses a process in its own session as the guest of each job.
+// TestFailedJobLeavesNoProcess uses a detached sleep command in place of a VM.
 func TestFailedJobLeavesNoProcess(t *testing.T) {
 	guestOf := func(status int) pidfd.ID {
 		var out strings.Builder

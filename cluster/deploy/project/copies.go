@@ -14,8 +14,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/deploy/compose/supply"
 )
 
-// Small files, read-only folders and secrets are copied into a service's revision, so a container
-// gets that revision's content after a rollback or a failover. Applying an edit restarts it.
+// Small files, read-only folders and secrets are stored with each revision of a service, so a
+// rollback or a failover uses the same content. Applying an edit to them restarts the container.
 
 // renewal gives services the current content of their copies, and no edit of the Compose files. A
 // nil renewal changes nothing.
