@@ -14,8 +14,10 @@ const (
 	EmulatedWithoutKVM = "without-kvm"
 )
 
-// emulatedScale matches the default time scale of daemons on an emulated machine.
-const emulatedScale = 5
+// emulatedScale extends the time limits on emulated nodes. It is three times the daemons' own time
+// scale, because two tests share one CPU there, and some hosts are much slower than others. On a
+// 2 GHz host, 20 containers need over five minutes to start while the other test boots a VM.
+const emulatedScale = 15
 
 // NodeTimeScale returns the minimum time scale that the cluster's nodes need.
 func (c *Cluster) NodeTimeScale() float64 {
