@@ -59,7 +59,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	defer attached.Close()
 	complaint := &complaint{out: e.Stdout}
 	e.Stdout = complaint
-	if err := attend(ctx, e, &attached, func(ctx context.Context) { d.resize(ctx, made.ID, e) }); err != nil {
+	if err := attend(ctx, e, &attached, made.ID, d.engine().ContainerExecResize); err != nil {
 		// Before the connection is closed: an engine that cannot write calls the command ended.
 		d.endLeft(context.WithoutCancel(ctx), made.ID, e)
 		return 0, classify(doing, err)
@@ -86,9 +86,12 @@ func (d *Driver) Signal(ctx context.Context, id string, number int) error {
 	return classify(doing, err)
 }
 
-// attend copies input and output until the command or ctx ends. With a terminal, it runs resize
-// meanwhile.
-func attend(ctx context.Context, e driver.Execution, attached *types.HijackedResponse, resize func(context.Context)) error {
+// resizer is the engine's call that resizes the terminal of a container or of an executed command.
+type resizer func(ctx context.Context, id string, size container.ResizeOptions) error
+
+// attend copies input and output until the command or ctx ends. With a terminal, it also forwards
+// the terminal's size.
+func attend(ctx context.Context, e driver.Execution, attached *types.HijackedResponse, id string, resize resizer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = attached.Conn.SetReadDeadline(time.Unix(1, 0)) })
@@ -100,7 +103,7 @@ func attend(ctx context.Context, e driver.Execution, attached *types.HijackedRes
 		}()
 	}
 	if e.TTY {
-		go resize(ctx)
+		go forwardSizes(ctx, e, id, resize)
 		_, err := io.Copy(e.Stdout, attached.Reader)
 		return ended(ctx, err)
 	}
@@ -116,18 +119,19 @@ func ended(ctx context.Context, err error) error {
 	return err
 }
 
-// resize passes on terminal sizes until ctx ends. It repeats the first one, because engines before
-// version 23 ignore the size at the creation.
-func (d *Driver) resize(ctx context.Context, execution string, e driver.Execution) {
-	for size := e.Size; ; {
-		if size != (cluster.TerminalSize{}) {
-			err := d.engine().ContainerExecResize(ctx, execution, container.ResizeOptions{Width: uint(size.Width), Height: uint(size.Height)})
-			if err != nil {
-				d.log.Debug("cannot resize the terminal", "error", err)
-			}
+// forwardSizes sends terminal sizes to the engine until ctx ends. That includes the initial size,
+// which engines before version 23 ignore at creation. It retries, because the engine rejects a size
+// until a container runs, and if a command takes more than ten seconds to start.
+func forwardSizes(ctx context.Context, e driver.Execution, id string, resize resizer) {
+	for size, pause := e.Size, 10*time.Millisecond; ; pause = min(pause+pause/4, time.Second) {
+		var retry <-chan time.Time
+		options := container.ResizeOptions{Width: uint(size.Width), Height: uint(size.Height)}
+		if size != (cluster.TerminalSize{}) && resize(ctx, id, options) != nil {
+			retry = time.After(pause)
 		}
 		select {
 		case size = <-e.Resize:
+		case <-retry:
 		case <-ctx.Done():
 			return
 		}

@@ -3,13 +3,10 @@ package container
 import (
 	"context"
 	"strings"
-	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/client"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/node/driver"
 )
 
@@ -31,25 +28,7 @@ func (d *Driver) AttachMain(ctx context.Context, id string, e driver.Execution, 
 	}
 	defer streams.Close()
 	attached()
-	return classify(doing, attend(ctx, e, &streams, func(ctx context.Context) { resizeMain(ctx, d.engine(), found.ID, e) }))
-}
-
-// resizeMain passes on terminal sizes until ctx ends. The engine refuses a size until the container
-// runs, so it retries.
-func resizeMain(ctx context.Context, engine *client.Client, id string, e driver.Execution) {
-	for size, pause := e.Size, 10*time.Millisecond; ; pause = min(pause+pause/4, time.Second) {
-		var retry <-chan time.Time
-		options := container.ResizeOptions{Width: uint(size.Width), Height: uint(size.Height)}
-		if size != (cluster.TerminalSize{}) && engine.ContainerResize(ctx, id, options) != nil {
-			retry = time.After(pause)
-		}
-		select {
-		case size = <-e.Resize:
-		case <-retry:
-		case <-ctx.Done():
-			return
-		}
-	}
+	return classify(doing, attend(ctx, e, &streams, found.ID, d.engine().ContainerResize))
 }
 
 // ImageDigests implements driver.OneOffRunner. An image's id depends on the engine's image store
