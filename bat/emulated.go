@@ -14,9 +14,9 @@ const (
 	EmulatedWithoutKVM = "without-kvm"
 )
 
-// emulatedScale extends the time limits on emulated nodes. It is three times the daemons' own time
-// scale, because two tests share one CPU there, and some hosts are much slower than others. On a
-// 2 GHz host, 20 containers need over five minutes to start while the other test boots a VM.
+// emulatedScale multiplies test timeouts on emulated nodes. The daemons use a factor of 5, but
+// tests need more because two of them share one CPU. On a slow host, starting 20 containers can
+// then take more than five minutes.
 const emulatedScale = 15
 
 // NodeTimeScale returns the minimum time scale that the cluster's nodes need.

@@ -86,7 +86,7 @@ func (d *Driver) Signal(ctx context.Context, id string, number int) error {
 	return classify(doing, err)
 }
 
-// resizer is the engine's call that resizes the terminal of a container or of an executed command.
+// resizer is a Docker API call: ContainerResize or ContainerExecResize.
 type resizer func(ctx context.Context, id string, size container.ResizeOptions) error
 
 // attend copies input and output until the command or ctx ends. With a terminal, it also forwards
@@ -119,9 +119,11 @@ func ended(ctx context.Context, err error) error {
 	return err
 }
 
-// forwardSizes sends terminal sizes to the engine until ctx ends. That includes the initial size,
-// which engines before version 23 ignore at creation. It retries, because the engine rejects a size
-// until a container runs, and if a command takes more than ten seconds to start.
+// forwardSizes keeps the TTY the same size as the client's terminal until ctx is done. It also sets
+// the initial size, because Docker before version 23 ignores ConsoleSize.
+//
+// Failed calls are retried. Docker cannot resize a container that is not running yet, and resizing
+// an exec times out if the command has not started within ten seconds.
 func forwardSizes(ctx context.Context, e driver.Execution, id string, resize resizer) {
 	for size, pause := e.Size, 10*time.Millisecond; ; pause = min(pause+pause/4, time.Second) {
 		var retry <-chan time.Time

@@ -35,7 +35,8 @@ func TestLateExitCode(t *testing.T) {
 	}
 }
 
-// A busy engine rejects sizes while the command starts. Each size must still arrive, and only once.
+// Docker's resize calls fail until the command has started. The driver must retry them, and stop
+// retrying once one succeeds.
 func TestTerminalSizeSurvivesASlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -53,7 +54,7 @@ func TestTerminalSizeSurvivesASlowStart(t *testing.T) {
 			return nil
 		})
 		if want := []container.ResizeOptions{{Width: 111, Height: 33}, {Width: 80, Height: 24}}; !slices.Equal(got, want) {
-			t.Errorf("the terminal got the sizes %v, want %v", got, want)
+			t.Errorf("resize calls = %v, want %v", got, want)
 		}
 	})
 }
