@@ -31,9 +31,13 @@ import (
 
 const (
 	defaultTimeout = 60 * time.Second // of a call
-	dialTimeout    = 10 * time.Second // of TCP and of TLS each
+	dialTimeout    = 10 * time.Second // of a TCP connect
 	idleTimeout    = 90 * time.Second // of a connection
 	maxAnswer      = 256 << 20
+
+	// handshakeTimeout bounds the TLS handshake. It is longer than dialTimeout, because a VM's
+	// forwarded port accepts connections even while the guest is too busy to answer.
+	handshakeTimeout = 30 * time.Second
 )
 
 // Client calls the controllers of one cluster. It is safe for concurrent use.

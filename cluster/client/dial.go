@@ -92,7 +92,7 @@ func dialTLS(ctx context.Context, config *tls.Config, address string) (net.Conn,
 	}
 	config = config.Clone()
 	config.ServerName, _, _ = net.SplitHostPort(address) // it has just been dialled
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	conn := tls.Client(plain, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
