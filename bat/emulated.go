@@ -15,8 +15,8 @@ const (
 )
 
 // emulatedScale multiplies test timeouts on emulated nodes. The daemons use a factor of 5, but
-// tests need more because two of them share one CPU. On a slow host, starting 20 containers can
-// then take more than five minutes.
+// tests need more time because two tests run in parallel on one CPU. On a slow host, starting 20
+// containers can then take more than five minutes.
 const emulatedScale = 15
 
 // NodeTimeScale returns the minimum time scale that the cluster's nodes need.

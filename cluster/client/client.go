@@ -35,8 +35,8 @@ const (
 	idleTimeout    = 90 * time.Second // of a connection
 	maxAnswer      = 256 << 20
 
-	// handshakeTimeout bounds the TLS handshake. It is longer than dialTimeout, because a VM's
-	// forwarded port accepts connections even while the guest is too busy to answer.
+	// handshakeTimeout is the timeout for the TLS handshake. It is longer than dialTimeout,
+	// because a port forwarded to a VM accepts connections even if the VM is too busy to respond.
 	handshakeTimeout = 30 * time.Second
 )
 
