@@ -227,6 +227,7 @@ func (d controllerDaemon) refuseWhile(ctx context.Context, cause cluster.Cause, 
 		ClientCAs:   d.roots,
 		Admit:       d.revoked.Check,
 		Logger:      d.logger,
+		TimeScale:   d.Config.TimeScale,
 		Report: func(ctx context.Context) cluster.ControllerReport {
 			report := d.report(ctx)
 			report.Cause, report.Reason = cause, reason

@@ -29,20 +29,23 @@ type uploadImage struct {
 	ForTenant
 	Named
 	Offset  int64 `query:"offset" minimum:"0" doc:"offset of the body in the content; must equal the image's uploaded bytes"`
-	content io.Reader
+	request huma.Context
 }
 
 // Resolve implements huma.Resolver.
 func (u *uploadImage) Resolve(ctx huma.Context) []error {
-	u.content = patient{ctx}
+	u.request = ctx
 	return nil
 }
 
 // patient reads a body that takes long to come, as long as it goes on coming.
-type patient struct{ huma.Context }
+type patient struct {
+	huma.Context
+	timeout time.Duration // of each read
+}
 
 func (p patient) Read(data []byte) (int, error) {
-	if err := p.SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil {
+	if err := p.SetReadDeadline(time.Now().Add(p.timeout)); err != nil {
 		return 0, err
 	}
 	return p.BodyReader().Read(data)
@@ -90,7 +93,8 @@ func (s *Server) updateImage(ctx context.Context, in *updateImage) (usecase.Imag
 }
 
 func (s *Server) uploadImage(ctx context.Context, in *uploadImage) (api.Image, error) {
-	image, err := s.config.Controller.UploadImage(ctx, scopeOf(ctx), in.Ref, in.Offset, in.content)
+	content := patient{in.request, scaled(bodyTimeout, s.config.Settings.TimeScale)}
+	image, err := s.config.Controller.UploadImage(ctx, scopeOf(ctx), in.Ref, in.Offset, content)
 	return imageOf(image), err
 }
 

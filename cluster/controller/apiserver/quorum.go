@@ -60,7 +60,7 @@ func newQuorum(sync func(context.Context) error, timeScale float64) *quorum {
 	if sync == nil {
 		return nil
 	}
-	return &quorum{sync: sync, limit: time.Duration(float64(syncLimit) * max(timeScale, 1)), wanted: make(chan struct{}, 1)}
+	return &quorum{sync: sync, limit: scaled(syncLimit, timeScale), wanted: make(chan struct{}, 1)}
 }
 
 // run carries out rounds on demand, one at a time, until ctx ends.

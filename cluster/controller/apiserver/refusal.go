@@ -26,20 +26,22 @@ type RefusalConfig struct {
 	ClientCAs   *x509.CertPool
 	Admit       func(*x509.Certificate) error
 	// is called for each request; its Cause and Reason explain the refusal
-	Report func(context.Context) cluster.ControllerReport
-	Logger *slog.Logger
+	Report    func(context.Context) cluster.ControllerReport
+	Logger    *slog.Logger
+	TimeScale float64 // multiplies the timeouts of a connection; default 1
 }
 
 // Refuse takes the place of a [Server] while a controller has no usable store, until ctx ends. It
 // serves api.ReportPath to controllers and /metrics to Prometheus, and answers all other requests
 // with 503 and api.ElsewhereHeader. It closes the listener and all connections.
 func Refuse(ctx context.Context, listener net.Listener, c RefusalConfig) error {
+	timeout := scaled(headerTimeout, c.TimeScale)
 	server := &http.Server{
 		Handler:        c.handler(),
 		BaseContext:    func(net.Listener) context.Context { return ctx },
-		ReadTimeout:    headerTimeout,
-		WriteTimeout:   headerTimeout,
-		IdleTimeout:    headerTimeout,
+		ReadTimeout:    timeout,
+		WriteTimeout:   timeout,
+		IdleTimeout:    timeout,
 		MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog:       slog.NewLogLogger(cmp.Or(c.Logger, slog.New(slog.DiscardHandler)).Handler(), slog.LevelDebug),
 		TLSConfig:      tlsConfig(c.Certificate, c.authority),

@@ -48,12 +48,17 @@ import (
 
 // Bounds of a connection.
 const (
-	headerTimeout   = 10 * time.Second
+	headerTimeout   = 10 * time.Second // also of the TLS handshake
 	bodyTimeout     = 60 * time.Second
 	idleTimeout     = 2 * time.Minute
 	shutdownTimeout = 5 * time.Second
 	maxHeaderBytes  = 64 << 10
 )
+
+// scaled multiplies a timeout by the cluster's time scale. It never shortens the timeout.
+func scaled(timeout time.Duration, timeScale float64) time.Duration {
+	return time.Duration(float64(timeout) * max(timeScale, 1))
+}
 
 // Config configures a server. Its first eleven fields are required, except ClusterBackups.
 type Config struct {
@@ -190,8 +195,8 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 		BaseContext:       func(net.Listener) context.Context { return streams },
 		ConnContext:       s.connections.accept,
 		ConnState:         s.track,
-		ReadHeaderTimeout: headerTimeout,
-		ReadTimeout:       bodyTimeout,
+		ReadHeaderTimeout: scaled(headerTimeout, s.config.Settings.TimeScale),
+		ReadTimeout:       scaled(bodyTimeout, s.config.Settings.TimeScale),
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		// The timeout is the connection's; patiently sets those of its streams. Each connection
