@@ -35,7 +35,7 @@ type Config struct {
 	// Controllers is the number of controllers: 1, 3 or 5; 0 keeps the current number.
 	Controllers int
 	Full        bool    // provide the image debian-12, too, and verify with it
-	TimeScale   float64 // multiplies every deadline; 0 chooses a value for this machine
+	TimeScale   float64 // multiplies the daemons' timeouts; 0 chooses a value for this machine
 	// APINames are further names and addresses by which the API is reached, for its certificate.
 	APINames []string
 	// Placement is the cluster's placement policy; empty keeps the current one, or is spread.

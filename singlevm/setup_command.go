@@ -28,7 +28,7 @@ func (c *commands) setup() *cli.Command {
 			&cli.BoolFlag{Name: "ingress", Usage: "serve routes such as shop.localhost, on ports 80 and 443 of localhost"},
 			&cli.BoolFlag{Name: "ceph", Destination: &c.config.Ceph, Usage: "start a small Ceph, and store new volumes in it"},
 			&cli.StringFlag{Name: "storage", Destination: &c.config.Storage, Usage: "use an existing Ceph: `FILE` has the cluster file's section \"storage:\""},
-			&cli.Float64Flag{Name: "time-scale", Destination: &c.config.TimeScale, Usage: "multiply every timeout by this `NUMBER` (default 1, or 5 if emulated)"},
+			&cli.Float64Flag{Name: "time-scale", Destination: &c.config.TimeScale, Usage: "multiply the main timeouts by this `NUMBER` (default 1, or 5 if emulated)"},
 			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "additional host `NAME` or address of the API"}, &names),
 			&cli.StringFlag{Name: "web-url", Destination: &c.config.WebURL, Usage: "let users log in to the web UI at `URL`, such as http://localhost:8893"},
 			&cli.StringFlag{Name: "placement", Destination: &c.config.Placement, Usage: "`POLICY`: " + cluster.PlacementChoices},

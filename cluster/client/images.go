@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync/atomic"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -37,17 +39,23 @@ func (c *Client) DeleteImage(ctx context.Context, ref string) error {
 	return c.call(ctx, http.MethodDelete, "images/"+url.PathEscape(ref), nil, nil, nil)
 }
 
+// verifyTimeout is how long a controller may take to verify an image that it has received.
+const verifyTimeout = 10 * time.Minute
+
 // UploadImage uploads the content of an image from offset on, which must be what the image says is
-// uploaded; content gives the rest. It may take long; a controller that takes nothing for half a
-// minute is given up. After cluster.ErrUnavailable or cluster.ErrTimeout it may be taken up again.
+// uploaded; content gives the rest. It times out if the controller accepts no data for 30 seconds,
+// or does not answer within 10 minutes of the last byte. After cluster.ErrUnavailable or
+// cluster.ErrTimeout, the upload can be resumed.
 func (c *Client) UploadImage(ctx context.Context, ref string, offset int64, content io.Reader) (api.Image, error) {
-	ctx, alive, stop := listen(ctx)
-	defer stop()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	body := &uploadBody{content: content, timer: time.AfterFunc(silence, func() { cancel(errSilent) })}
+	defer body.timer.Stop()
 	request, err := c.request(ctx, http.MethodPut, "images/"+url.PathEscape(ref)+"/content", values("offset", strconv.FormatInt(offset, 10)), nil)
 	if err != nil {
 		return api.Image{}, err
 	}
-	request.Body = io.NopCloser(heard{content, alive})
+	request.Body = io.NopCloser(body)
 	request.Header.Set("Content-Type", "application/octet-stream")
 	var image api.Image
 	response, err := c.do(request)
@@ -55,10 +63,30 @@ func (c *Client) UploadImage(ctx context.Context, ref string, offset int64, cont
 		defer response.Body.Close()
 		err = c.decode(response, &image)
 	}
-	if errors.Is(context.Cause(ctx), errSilent) {
-		return image, failed(cluster.ErrTimeout, "the controller at %s accepted no data for %s: try again to resume the upload", c.Address(), silence)
+	switch {
+	case !errors.Is(context.Cause(ctx), errSilent):
+		return image, err
+	case body.sent.Load():
+		return image, failed(cluster.ErrTimeout, "the controller at %s did not verify the image within %s: check its state with `ciao list images`", c.Address(), verifyTimeout)
 	}
-	return image, err
+	return image, failed(cluster.ErrTimeout, "the controller at %s accepted no data for %s: try again to resume the upload", c.Address(), silence)
+}
+
+// uploadBody resets the upload's timer whenever the transport asks for more data.
+type uploadBody struct {
+	content io.Reader
+	timer   *time.Timer
+	sent    atomic.Bool // the content has ended
+}
+
+func (b *uploadBody) Read(data []byte) (int, error) {
+	b.timer.Reset(silence)
+	n, err := b.content.Read(data)
+	if errors.Is(err, io.EOF) {
+		b.sent.Store(true)
+		b.timer.Reset(verifyTimeout)
+	}
+	return n, err
 }
 
 // DownloadImage writes the content of an image to w. What w holds after an error is not all of it.
@@ -73,15 +101,4 @@ func (c *Client) DownloadImage(ctx context.Context, ref string, w io.Writer) err
 		return context.Cause(ctx)
 	}
 	return err
-}
-
-// heard tells of every piece that is read.
-type heard struct {
-	io.Reader
-	alive func()
-}
-
-func (h heard) Read(data []byte) (int, error) {
-	h.alive()
-	return h.Reader.Read(data)
 }

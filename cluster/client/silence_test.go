@@ -40,6 +40,28 @@ func TestSilentBackupIsGivenUp(t *testing.T) {
 	})
 }
 
+// stalled is a server that reads some bytes of a request, and never answers.
+type stalled struct{ reads int64 }
+
+func (s stalled) RoundTrip(request *http.Request) (*http.Response, error) {
+	_, _ = io.CopyN(io.Discard, request.Body, s.reads)
+	<-request.Context().Done()
+	return nil, request.Context().Err()
+}
+
+func TestUploadWaitsLongerAfterItsLastByte(t *testing.T) {
+	for reads, want := range map[int64]time.Duration{2: silence, 100: verifyTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &Client{book: bookOf(t, "controller"), http: &http.Client{Transport: stalled{reads}}}
+			began := time.Now()
+			_, err := c.UploadImage(t.Context(), "disk", 0, strings.NewReader("content"))
+			if !errors.Is(err, cluster.ErrTimeout) || time.Since(began) != want || !strings.Contains(err.Error(), want.String()) {
+				t.Errorf("after %v: %v; want a timeout after %v", time.Since(began), err, want)
+			}
+		})
+	}
+}
+
 // brokenOff is a server whose answer ends with an error.
 type brokenOff struct{}
 

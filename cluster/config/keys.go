@@ -34,7 +34,7 @@ type Cluster struct {
 	Ingress Ingress `yaml:"ingress,omitempty"`
 	// membership of an edge; `ciao edge create` and `ciao edge join` write this section
 	Edge Edge `yaml:"edge,omitempty"`
-	// multiplies every timeout, by up to 100 for emulated machines; 1 by default
+	// multiplies the daemons' main timeouts, by up to 100 for emulated machines; 1 by default
 	TimeScale float64 `yaml:"time_scale"`
 	// `debug`, `info`, `warn` or `error`; info by default
 	LogLevel string `yaml:"log_level"`

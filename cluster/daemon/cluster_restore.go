@@ -157,6 +157,7 @@ func (e Environment) site(ctx context.Context) (site lostnode.Site, err error) {
 	var ids []string
 	pool, err := ceph.Open(ceph.Config(e.Config.Storage.Ceph))
 	if err == nil {
+		pool.TimeScale = e.Config.TimeScale
 		ids, err = pool.List(ctx)
 	}
 	if err != nil {

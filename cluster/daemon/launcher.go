@@ -219,6 +219,7 @@ func (n node) ceph() (storage.Driver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage.ceph of the cluster file: %w", err)
 	}
+	opened.TimeScale = n.Config.TimeScale
 	// Nodes that share a machine must fail separately, which the kernel's clients cannot do.
 	return opened, opened.AdoptMounts(network.NodeNamespace(n.Config.Name, n.id), !n.Config.Network.Isolated)
 }

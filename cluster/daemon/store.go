@@ -83,9 +83,10 @@ func (e Environment) openStore(ctx context.Context, logger *slog.Logger) (*store
 	return etcdstore.Open(ctx, settings, e.schema(logger))
 }
 
-// schema saves a backup before it migrates a store.
+// schema has the cluster's time scale, and saves a backup before it migrates a store.
 func (e Environment) schema(logger *slog.Logger) store.Schema {
 	schema := state.Schema()
+	schema.TimeScale = e.Config.TimeScale
 	schema.Before = func(_ context.Context, s store.Snapshot) error {
 		kept, err := e.keep("before-migration", func(w io.Writer) error {
 			_, err := backup.Write(w, e.Config.Name, time.Now(), s)

@@ -188,8 +188,9 @@ func (db *DB) Close() error {
 
 // bound limits a caller's context by the store's end and by commitTimeout.
 func (db *DB) bound(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancelTime := context.WithTimeoutCause(ctx, commitTimeout,
-		fmt.Errorf("the store did not answer within %v: %w", commitTimeout, ErrUnavailable))
+	timeout := time.Duration(float64(commitTimeout) * max(db.schema.TimeScale, 1))
+	ctx, cancelTime := context.WithTimeoutCause(ctx, timeout,
+		fmt.Errorf("the store did not answer within %v: %w", timeout, ErrUnavailable))
 	ctx, cancel := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(db.ctx, func() { cancel(db.Err()) })
 	return ctx, func() {

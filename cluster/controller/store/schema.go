@@ -17,6 +17,8 @@ type Schema struct {
 	// Before is called with all rows before migrations change any; nil is nothing to do. If it
 	// fails, the store stays as it is.
 	Before func(ctx context.Context, s Snapshot) error
+	// TimeScale, if above 1, multiplies the timeout of a commit.
+	TimeScale float64
 }
 
 // Migration changes stored rows from one version of the program to the next. It cannot be undone.

@@ -32,15 +32,19 @@ func (b *unanswered) Commit(ctx context.Context, c store.RawTx) (store.Revision,
 func TestTimedOutCommitWarnsOfItsOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		backend := &unanswered{Backend: memstore.New().Backend()}
-		db, err := store.Open(t.Context(), backend, store.Schema{Tables: []store.AnyTable{notes}}, slog.New(slog.DiscardHandler))
+		db, err := store.Open(t.Context(), backend, store.Schema{Tables: []store.AnyTable{notes}, TimeScale: 4}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer db.Close()
 		backend.silent = true
+		began := time.Now()
 		_, err = db.Update(t.Context(), func(tx store.Tx) error { return notes.Put(tx, note{ID: "a"}) })
 		if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "may have taken effect") {
 			t.Errorf("Update() = %v, want ErrUnavailable with a warning", err)
+		}
+		if took := time.Since(began); took != time.Minute {
+			t.Errorf("Update() timed out after %v, want 4 × 15 s", took)
 		}
 	})
 }

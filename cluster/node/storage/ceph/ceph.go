@@ -35,6 +35,9 @@ type Config struct {
 // Driver implements storage.Driver, storage.Successor and storage.Prober. After
 // [Driver.AdoptMounts] it is also a storage.Mounter.
 type Driver struct {
+	// TimeScale, if above 1, multiplies the timeouts of requests to Ceph. Set it before any call.
+	TimeScale float64
+
 	config Config
 	key    storage.Key
 
@@ -211,7 +214,7 @@ func (d *Driver) fill(ctx context.Context, name string, volume storage.Volume, c
 
 // clean removes an unfinished image, unless another node has replaced it in the meantime.
 func (d *Driver) clean(ctx context.Context, made image) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.scaled(cleanLimit))
 	defer cancel()
 	found, err := d.lookAt(ctx, made.name)
 	switch {

@@ -84,7 +84,7 @@ func (d *Driver) Clone(ctx context.Context, owner string, volumes []string, duri
 		return nil, err
 	}
 	clones, err := d.clone(ctx, owner, volumes, during)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.scaled(cleanLimit))
 	defer cancel()
 	// A leftover RBD snapshot is removed with the volume, or before its next clone.
 	each(volumes, func(volume string) error {

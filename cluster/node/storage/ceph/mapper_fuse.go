@@ -109,7 +109,7 @@ func (d *Driver) startDaemon(ctx context.Context, m mapping, command *exec.Cmd) 
 		_, _ = io.Copy(io.Discard, stderr)
 		exited(d.classify(storageDaemon, cmp.Or(command.Wait(), io.EOF), string(said)))
 	}()
-	ctx, cancel := context.WithTimeoutCause(ctx, commandLimit, errUnanswered)
+	ctx, cancel := d.withCommandLimit(ctx)
 	defer cancel()
 	for wait.Sleep(ctx, 10*time.Millisecond) == nil {
 		if _, err := os.Stat(m.path(readyFile)); err == nil {

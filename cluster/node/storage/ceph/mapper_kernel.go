@@ -38,7 +38,7 @@ func attribute(device, name string) string {
 }
 
 func (kernelMapper) attach(ctx context.Context, d *Driver, m mapping, image string, readOnly bool) (*os.File, error) {
-	options := "noshare,noudev,mount_timeout=" + connectSeconds
+	options := "noshare,noudev,mount_timeout=" + d.seconds(connectLimit)
 	if readOnly {
 		options += ",ro"
 	}

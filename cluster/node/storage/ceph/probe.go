@@ -15,8 +15,6 @@ const probed = "ciao-probe"
 // probeLimit also covers a Ceph whose monitors answer, but whose OSDs do not.
 const probeLimit = 15 * time.Second
 
-var errSilent = fmt.Errorf("%w: cannot reach Ceph: no answer within %s", cluster.ErrUnavailable, probeLimit)
-
 // Probe implements storage.Prober. It checks that QEMU has the driver for RBD, and that Ceph lets
 // the user read images.
 func (d *Driver) Probe(ctx context.Context) error {
@@ -26,7 +24,8 @@ func (d *Driver) Probe(ctx context.Context) error {
 		return fmt.Errorf("volumes in Ceph: %w", err)
 	}
 	// Looking at one image is quick, and it is all that a user of one namespace may do.
-	ctx, cancel := context.WithTimeoutCause(ctx, probeLimit, errSilent)
+	limit := d.scaled(probeLimit)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w: cannot reach Ceph: no answer within %s", cluster.ErrUnavailable, limit))
 	defer cancel()
 	if _, err := d.rbd(ctx, "info", d.spec(probed)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return fmt.Errorf("volumes in Ceph: %w", err)

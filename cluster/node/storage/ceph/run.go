@@ -24,20 +24,36 @@ import (
 var errBusy = fmt.Errorf("%w: somebody has it open", cluster.ErrUnavailable)
 
 const (
-	connectSeconds = "15" // how long a program tries to connect to Ceph
+	connectLimit = 15 * time.Second // how long a program tries to connect to Ceph
 	// for commands that copy nothing, because a broken Ceph blocks them for ever
 	commandLimit = 2 * time.Minute
 )
+
+var errUnanswered = fmt.Errorf("%w: Ceph did not answer", cluster.ErrUnavailable)
+
+func (d *Driver) scaled(limit time.Duration) time.Duration {
+	return time.Duration(float64(limit) * max(d.TimeScale, 1))
+}
+
+// seconds scales a timeout, and formats it for Ceph's options.
+func (d *Driver) seconds(limit time.Duration) string {
+	return fmt.Sprintf("%.0f", d.scaled(limit).Seconds())
+}
+
+func (d *Driver) withCommandLimit(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := d.scaled(commandLimit)
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w within %s; `ceph status` shows why", errUnanswered, limit))
+}
 
 // rbd runs Ceph's program for images.
 func (d *Driver) rbd(ctx context.Context, args ...string) ([]byte, error) {
 	limited := ctx
 	if args[0] != "rm" && args[0] != "flatten" { // these take long for a large volume
 		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeoutCause(ctx, commandLimit, errUnanswered)
+		limited, cancel = d.withCommandLimit(ctx)
 		defer cancel()
 	}
-	said, err := d.run(limited, "rbd", slices.Concat(d.login(), []string{"--client-mount-timeout=" + connectSeconds}, args), nil)
+	said, err := d.run(limited, "rbd", slices.Concat(d.login(), []string{"--client-mount-timeout=" + d.seconds(connectLimit)}, args), nil)
 	if errors.Is(err, errUnanswered) {
 		return nil, cmp.Or(d.room(ctx), err)
 	}
@@ -46,7 +62,7 @@ func (d *Driver) rbd(ctx context.Context, args ...string) ([]byte, error) {
 
 // transfer runs a command of rbd that may take long. Each of its requests has a deadline.
 func (d *Driver) transfer(ctx context.Context, input *os.File, w io.Writer, args ...string) error {
-	limits := []string{"--client-mount-timeout=" + connectSeconds, fmt.Sprintf("--rados-osd-op-timeout=%.0f", commandLimit.Seconds())}
+	limits := []string{"--client-mount-timeout=" + d.seconds(connectLimit), "--rados-osd-op-timeout=" + d.seconds(commandLimit)}
 	return d.stream(ctx, "rbd", slices.Concat(d.login(), limits, args, []string{"--no-progress"}), input, w)
 }
 
@@ -61,20 +77,18 @@ func (d *Driver) query(ctx context.Context, out any, args ...string) error {
 
 // rados runs Ceph's program for objects.
 func (d *Driver) rados(ctx context.Context, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, commandLimit, errUnanswered)
+	ctx, cancel := d.withCommandLimit(ctx)
 	defer cancel()
-	where := []string{"--client-mount-timeout=" + connectSeconds, "--pool", d.config.Pool, "--namespace", d.config.Namespace}
+	where := []string{"--client-mount-timeout=" + d.seconds(connectLimit), "--pool", d.config.Pool, "--namespace", d.config.Namespace}
 	return d.run(ctx, "rados", slices.Concat(d.login(), where, args), nil)
 }
 
 // ceph runs Ceph's program for the cluster.
 func (d *Driver) ceph(ctx context.Context, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, commandLimit, errUnanswered)
+	ctx, cancel := d.withCommandLimit(ctx)
 	defer cancel()
-	return d.run(ctx, "ceph", slices.Concat(d.login(), []string{"--connect-timeout", connectSeconds}, args), nil)
+	return d.run(ctx, "ceph", slices.Concat(d.login(), []string{"--connect-timeout", d.seconds(connectLimit)}, args), nil)
 }
-
-var errUnanswered = fmt.Errorf("%w: Ceph did not answer %s; `ceph status` shows why", cluster.ErrUnavailable, commandLimit)
 
 func (d *Driver) login() []string {
 	return []string{"--conf", d.config.Configuration, "--id", d.config.User, "--keyring", d.config.Keyring}
