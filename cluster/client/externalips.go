@@ -72,7 +72,7 @@ const lookAgain = 20 * time.Millisecond
 // AwaitExternalIP waits until an external IP is in a state. One that failed is an error of class
 // cluster.ErrUnavailable with its reason, although the cluster goes on trying.
 func (c *Client) AwaitExternalIP(ctx context.Context, address string, state cluster.ExternalIPState) (api.ExternalIP, error) {
-	for {
+	for began := time.Now(); ; {
 		found, err := c.ExternalIP(ctx, address)
 		switch {
 		case err != nil || found.State == state:
@@ -80,10 +80,8 @@ func (c *Client) AwaitExternalIP(ctx context.Context, address string, state clus
 		case found.State == cluster.ExternalFailed:
 			return found, fmt.Errorf("external IP %s: %w: %s", address, cluster.ErrUnavailable, found.Reason)
 		}
-		select {
-		case <-ctx.Done():
+		if pausePolling(ctx, began, lookAgain) != nil {
 			return found, fmt.Errorf("external IP %s: %w: it is %s; %s", address, cluster.ErrTimeout, found.State, found.Reason)
-		case <-time.After(lookAgain):
 		}
 	}
 }

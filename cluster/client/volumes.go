@@ -47,7 +47,7 @@ func (c *Client) DetachVolume(ctx context.Context, ref string) (api.Volume, erro
 // AwaitVolume waits until a volume is in a state that lasts, attached or available. The other one
 // is an error of class cluster.ErrConflict, with the reason.
 func (c *Client) AwaitVolume(ctx context.Context, ref string, state cluster.VolumeState) (api.Volume, error) {
-	for {
+	for began := time.Now(); ; {
 		found, err := c.Volume(ctx, ref)
 		switch {
 		case err != nil || found.State == state:
@@ -59,10 +59,8 @@ func (c *Client) AwaitVolume(ctx context.Context, ref string, state cluster.Volu
 		case !found.State.Changing() && found.State != cluster.VolumeCreating:
 			return found, fmt.Errorf("volume %s: %w: it is %s: %s", ref, cluster.ErrConflict, found.State, cmp.Or(found.Reason, "somebody else changed that"))
 		}
-		select {
-		case <-ctx.Done():
+		if pausePolling(ctx, began, lookAgain) != nil {
 			return found, fmt.Errorf("volume %s: %w: it is %s; %s", ref, cluster.ErrTimeout, found.State, found.Reason)
-		case <-time.After(lookAgain):
 		}
 	}
 }
@@ -75,7 +73,7 @@ func (c *Client) DeleteVolume(ctx context.Context, ref string) error {
 
 // AwaitNoVolume waits until a volume that is being deleted is gone.
 func (c *Client) AwaitNoVolume(ctx context.Context, ref string) error {
-	for {
+	for began := time.Now(); ; {
 		found, err := c.Volume(ctx, ref)
 		if errors.Is(err, cluster.ErrNotFound) {
 			return nil
@@ -83,10 +81,8 @@ func (c *Client) AwaitNoVolume(ctx context.Context, ref string) error {
 		if err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if pausePolling(ctx, began, lookAgain) != nil {
 			return fmt.Errorf("volume %s: %w: it is %s; %s", ref, cluster.ErrTimeout, found.State, found.Reason)
-		case <-time.After(lookAgain):
 		}
 	}
 }
@@ -94,20 +90,24 @@ func (c *Client) AwaitNoVolume(ctx context.Context, ref string) error {
 // DeleteVolumes purges all volumes of a tenant whose instances are gone, and waits until they are
 // gone, too. One that is copied just now is refused as a conflict, and asked again.
 func (c *Client) DeleteVolumes(ctx context.Context) error {
-	for {
+	deleting := map[string]bool{}
+	for began := time.Now(); ; {
 		all, err := c.Volumes(ctx)
 		if err != nil || len(all) == 0 {
 			return err
 		}
 		for _, v := range all {
-			if err := c.Purging().DeleteVolume(ctx, v.ID); err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrConflict) {
+			if deleting[v.ID] {
+				continue
+			}
+			err := c.Purging().DeleteVolume(ctx, v.ID)
+			if err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrConflict) {
 				return err
 			}
+			deleting[v.ID] = err == nil
 		}
-		select {
-		case <-ctx.Done():
+		if pausePolling(ctx, began, lookAgain) != nil {
 			return fmt.Errorf("volume %s: %w: it is %s; %s", all[0].ID, cluster.ErrTimeout, all[0].State, all[0].Reason)
-		case <-time.After(lookAgain):
 		}
 	}
 }

@@ -9,11 +9,10 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 const (
-	// controllerPoll is how often controllers are listed during a promotion or a demotion.
+	// controllerPoll is the shortest pause between polls during a promotion or a demotion.
 	controllerPoll = 250 * time.Millisecond
 	// reportAfter is how long a wait must last to be reported. A controller that is starting looks
 	// unreachable until the leader has probed it twice.
@@ -110,7 +109,7 @@ func (c *Client) awaitControllers(ctx context.Context, change string, wanted []a
 	}
 	var away error // why the last list failed
 	var seen []api.Controller
-	for {
+	for began := time.Now(); ; {
 		all, done, err := look()
 		if err == nil {
 			seen = all
@@ -123,7 +122,7 @@ func (c *Client) awaitControllers(ctx context.Context, change string, wanted []a
 		if done || away != nil && !passing(away) {
 			return all, err
 		}
-		if wait.Sleep(ctx, controllerPoll) == nil {
+		if pausePolling(ctx, began, controllerPoll) == nil {
 			continue
 		}
 		switch {

@@ -29,14 +29,14 @@ func (c *Client) AwaitMaintenance(ctx context.Context, node api.Node) api.Node {
 	return node
 }
 
-// nodePoll is how often a node is looked at while it empties.
+// nodePoll is the shortest pause between polls of a node.
 const nodePoll = 100 * time.Millisecond
 
 // AwaitEmpty waits until a node has only the instances that must stay, and no CNCIs. If its
 // evacuation moves data, it also waits for that. It calls progress with each earlier state.
 func (c *Client) AwaitEmpty(ctx context.Context, id string, progress func(api.Node)) (api.Node, error) {
 	var waiting string
-	for withData := false; ; {
+	for withData, began := false, time.Now(); ; {
 		node, err := c.Node(ctx, id)
 		// a controller that restarts is waited for
 		if err != nil && ctx.Err() == nil && !passing(err) {
@@ -52,7 +52,7 @@ func (c *Client) AwaitEmpty(ctx context.Context, id string, progress func(api.No
 			progress(node)
 			waiting = node.Remaining.Waiting
 		}
-		if wait.Sleep(ctx, nodePoll) != nil {
+		if pausePolling(ctx, began, nodePoll) != nil {
 			if waiting != "" {
 				return api.Node{}, fmt.Errorf("%w: node %s is not empty yet, and waits for %s", cluster.ErrTimeout, id, waiting)
 			}

@@ -104,7 +104,7 @@ func (e Environment) schema(logger *slog.Logger) store.Schema {
 func (e Environment) external() bool { return len(e.Config.Controller.Store.Endpoints) > 0 }
 
 func (e Environment) etcdServer(logger *slog.Logger) etcdembed.Config {
-	return etcdembed.Config{Dir: e.Config.Controller.StoreDirectory(), Log: logger}
+	return etcdembed.Config{Dir: e.Config.Controller.StoreDirectory(), Log: logger, TimeScale: e.Config.TimeScale}
 }
 
 // etcdCluster is how the etcd cluster is reached. The certificate is read again for each

@@ -46,6 +46,8 @@ type Config struct {
 	Log *slog.Logger
 	// Peers makes the server a member of a replicated store; nil is a lone server.
 	Peers *Peers
+	// TimeScale, if above 1, extends the request timeout of a lone server.
+	TimeScale float64
 
 	token  string   // from which etcd derives the ids of a new store; empty means "ciao"
 	listen *url.URL // for clients, in tests only
@@ -242,9 +244,11 @@ func (s *Server) etcdConfig() *embed.Config {
 
 	// A single member sends no heartbeats, so frequent ticks would only waste CPU time when idle.
 	// So would frequent moves from the log, which has every write, to the database.
-	c.TickMs, c.ElectionMs = 500, 2500
+	c.TickMs = 500
 	c.BackendBatchInterval = time.Second
 	c.BackendBatchLimit = s.config.batch
+	// etcd's request timeout is 5 s plus two election timeouts, which can be at most 50 s each.
+	c.ElectionMs = uint(min(2500*max(s.config.TimeScale, 1), 50000))
 	c.InitialElectionTickAdvance = true
 	c.PreVote = false
 
