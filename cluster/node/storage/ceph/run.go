@@ -148,7 +148,7 @@ func (d *Driver) stream(ctx context.Context, program string, args []string, file
 	if file != nil {
 		command.Stdin, command.ExtraFiles = file, []*os.File{file}
 	}
-	command.WaitDelay = time.Second
+	command.WaitDelay = d.scaled(time.Second)
 	command.Env = append(os.Environ(), "CEPH_ARGS=")
 	var unwritten error
 	err := child.Run(ctx, command, func(output io.Reader) error {
