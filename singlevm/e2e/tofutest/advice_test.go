@@ -97,7 +97,7 @@ func TestSecretFailsUntilItsServicesRecover(t *testing.T) {
 	p.Apply()
 	p.Write("web.yaml", `{name: shop, workloads: [{name: web, kind: container, image: busybox, secrets: [key]}],
   services: [{name: web, workload: web, update: {stable: 0s}}]}`)
-	p.Run(0, "ciao apply web.yaml; sed -i s/0s/10m/ web.yaml; ciao apply web.yaml")
+	p.Run(0, "ciao apply --wait web.yaml; sed -i s/0s/10m/ web.yaml; ciao apply web.yaml")
 	p.Edit("= 1", "= 2")
 	p.Run(1, applyAndPause)
 	if out := p.Run(1, "tofu apply", "waits for its services again", "service web is paused"); strings.Contains(out, "gets a new value") {
