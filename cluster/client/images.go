@@ -42,10 +42,10 @@ func (c *Client) DeleteImage(ctx context.Context, ref string) error {
 // verifyTimeout is how long a controller may take to verify an image that it has received.
 const verifyTimeout = 10 * time.Minute
 
-// UploadImage uploads the content of an image from offset on, which must be what the image says is
-// uploaded; content gives the rest. It times out if the controller accepts no data for 30 seconds,
-// or does not answer within 10 minutes of the last byte. After cluster.ErrUnavailable or
-// cluster.ErrTimeout, the upload can be resumed.
+// UploadImage uploads an image's content, starting at offset, which must equal the number of bytes
+// already uploaded. It times out if the controller accepts no data for 30 seconds, or does not
+// respond within 10 minutes after the upload ends. If the error is cluster.ErrUnavailable or
+// cluster.ErrTimeout, the caller can resume the upload.
 func (c *Client) UploadImage(ctx context.Context, ref string, offset int64, content io.Reader) (api.Image, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -76,7 +76,7 @@ func (c *Client) UploadImage(ctx context.Context, ref string, offset int64, cont
 type uploadBody struct {
 	content io.Reader
 	timer   *time.Timer
-	sent    atomic.Bool // the content has ended
+	sent    atomic.Bool // all content has been read
 }
 
 func (b *uploadBody) Read(data []byte) (int, error) {

@@ -32,10 +32,10 @@ func TestSlowDeletionOfVolumesSendsFewRequests(t *testing.T) {
 		c := &Client{book: bookOf(t, "controller"), http: &http.Client{Transport: server}, renewal: &renewal{}}
 		require.NoError(t, c.DeleteVolumes(t.Context()))
 		if late := time.Since(server.gone); late > longestPause {
-			t.Errorf("DeleteVolumes returned %v after the deletion", late)
+			t.Errorf("DeleteVolumes returned %v after the volume was deleted, want at most %v", late, longestPause)
 		}
 		if server.requests[http.MethodDelete] != 1 || server.requests[http.MethodGet] > 600 {
-			t.Errorf("requests: %v; want one DELETE, and at most one GET a second", server.requests)
+			t.Errorf("requests: %v; want one DELETE, and at most one GET per second", server.requests)
 		}
 	})
 }

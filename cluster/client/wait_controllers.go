@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// controllerPoll is the shortest pause between polls during a promotion or a demotion.
+	// controllerPoll is the minimum polling interval while a controller is added or removed.
 	controllerPoll = 250 * time.Millisecond
 	// reportAfter is how long a wait must last to be reported. A controller that is starting looks
 	// unreachable until the leader has probed it twice.

@@ -29,7 +29,7 @@ func (c *Client) AwaitMaintenance(ctx context.Context, node api.Node) api.Node {
 	return node
 }
 
-// nodePoll is the shortest pause between polls of a node.
+// nodePoll is the minimum interval for polling a node.
 const nodePoll = 100 * time.Millisecond
 
 // AwaitEmpty waits until a node has only the instances that must stay, and no CNCIs. If its

@@ -83,7 +83,7 @@ func (e Environment) openStore(ctx context.Context, logger *slog.Logger) (*store
 	return etcdstore.Open(ctx, settings, e.schema(logger))
 }
 
-// schema has the cluster's time scale, and saves a backup before it migrates a store.
+// schema returns the store's schema, set up to apply time_scale and to back up before a migration.
 func (e Environment) schema(logger *slog.Logger) store.Schema {
 	schema := state.Schema()
 	schema.TimeScale = e.Config.TimeScale

@@ -40,7 +40,7 @@ func TestTimeScaleExtendsHandshakeTimeout(t *testing.T) {
 					began := time.Now()
 					_, _ = io.Copy(io.Discard, silent)
 					if took := time.Since(began); took != want {
-						t.Errorf("%s with time scale %g closed a silent connection after %v, want %v", name, scale, took, want)
+						t.Errorf("%s with time scale %g closed an idle connection after %v, want %v", name, scale, took, want)
 					}
 				}()
 				require.NoError(t, run(ctx, t, network, scale))

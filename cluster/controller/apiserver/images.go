@@ -41,7 +41,7 @@ func (u *uploadImage) Resolve(ctx huma.Context) []error {
 // patient reads a body that takes long to come, as long as it goes on coming.
 type patient struct {
 	huma.Context
-	timeout time.Duration // of each read
+	timeout time.Duration // applies to each read
 }
 
 func (p patient) Read(data []byte) (int, error) {

@@ -48,14 +48,14 @@ import (
 
 // Bounds of a connection.
 const (
-	headerTimeout   = 10 * time.Second // also of the TLS handshake
+	headerTimeout   = 10 * time.Second // also applies to the TLS handshake
 	bodyTimeout     = 60 * time.Second
 	idleTimeout     = 2 * time.Minute
 	shutdownTimeout = 5 * time.Second
 	maxHeaderBytes  = 64 << 10
 )
 
-// scaled multiplies a timeout by the cluster's time scale. It never shortens the timeout.
+// scaled multiplies a timeout by the cluster setting time_scale. Values below 1 have no effect.
 func scaled(timeout time.Duration, timeScale float64) time.Duration {
 	return time.Duration(float64(timeout) * max(timeScale, 1))
 }

@@ -17,7 +17,7 @@ type Schema struct {
 	// Before is called with all rows before migrations change any; nil is nothing to do. If it
 	// fails, the store stays as it is.
 	Before func(ctx context.Context, s Snapshot) error
-	// TimeScale, if above 1, multiplies the timeout of a commit.
+	// TimeScale, if above 1, multiplies the timeout for writing a transaction to the store.
 	TimeScale float64
 }
 

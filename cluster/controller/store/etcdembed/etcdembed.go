@@ -46,7 +46,7 @@ type Config struct {
 	Log *slog.Logger
 	// Peers makes the server a member of a replicated store; nil is a lone server.
 	Peers *Peers
-	// TimeScale, if above 1, extends the request timeout of a lone server.
+	// TimeScale, if above 1, extends the request timeout of a single-member etcd.
 	TimeScale float64
 
 	token  string   // from which etcd derives the ids of a new store; empty means "ciao"
