@@ -22,7 +22,7 @@ import (
 const (
 	// recoveryTime is how long a node gets to reach Ceph after another one has.
 	recoveryTime = 10 * time.Second
-	// probeLimit is a backstop; nodes have a shorter limit.
+	// probeLimit must exceed the timeout of the probe on a node, which time_scale also extends.
 	probeLimit = 30 * time.Second
 	// maxWitnesses bounds the nodes that are asked at a time.
 	maxWitnesses = 3
@@ -88,7 +88,7 @@ func (m *mover) witnesses() (ids []string) {
 
 // anyReaches has nodes probe Ceph at the same time, and reports whether one of them reaches it.
 func (m *mover) anyReaches(ctx context.Context, nodes ...string) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeLimit)
+	ctx, cancel := context.WithTimeout(ctx, max(probeLimit, m.scaled(probeLimit)))
 	defer cancel()
 	var probes sync.WaitGroup
 	var reached atomic.Bool
