@@ -158,7 +158,9 @@ func keeps(button webtest.Button, name string) bool {
 // checkPage checks the target of a link.
 func checkPage(t *testing.T, who string, p webtest.Page) {
 	t.Helper()
-	if p.Status != http.StatusOK {
+	// A service can replace a failing instance during the crawl, and the new one has no log yet.
+	replaced := p.Status == http.StatusConflict && strings.HasSuffix(p.Path, "/log/download") && strings.Contains(p.Problem(), "has printed nothing yet")
+	if p.Status != http.StatusOK && !replaced {
 		t.Errorf("%s: %s links to %s, which has status %d: %s", who, p.Referrer, p.Path, p.Status, p.Problem())
 	}
 	ids := map[string]bool{}
